@@ -139,7 +139,8 @@ def apply(name: str, value: registers.Value) -> None:
     fields["sealed_secret"] = _sealed_for_node(value["target_secret"])
     fields["sealed_token"] = _sealed_for_node(value[_TOKEN]) if _TOKEN in value else ""
     accounts = NotificationTarget.objects.filter(name=name).values_list("accounts", flat=True)
-    if {*fields["accounts"]} - {*(accounts.first() or ())}:
+    allowed: Any = fields["accounts"]
+    if set(allowed).difference(accounts.first() or ()):
         saved = Register.objects.get(scope=SCOPE, name=name)
         recovery.schedule(Stamp(saved.actor, saved.seq, saved.hlc), target=name)
     NotificationTarget.objects.update_or_create(name=name, defaults=fields)

@@ -8,12 +8,24 @@ from cluster.models import Node
 from replication.log import bucket_writes, object_writes
 from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import take_turn
+from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.test_console import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
+
+
+def add_target_and_remove_its_token(page, check):
+    long = {"endpoint": "https://127.0.0.1:9/" + "<b>" * 40, "token": "sesame"}
+    targets.save("long" * 15, long | {"message_format": "minio"}, author="")
+    page.goto(f"/admin/notifications/target/?name={'long' * 15}")
+    check("token")
+    page.get_by_label("Keep the stored token").uncheck()
+    page.get_by_role("button", name="Save").click()
+    page.get_by_text("Saved long").wait_for()
+    assert not targets.get("long" * 15).sealed_token
 
 
 def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page):
@@ -49,7 +61,8 @@ def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page)
     bucket, body = selectors.get_bucket("inbox"), blobs.stage([b""])
     object_writes.put_object(bucket=bucket, key="k", body=body, headers=ObjectHeaders())
     targets.save("thumbnails", {"is_enabled": True}, author="")
-    targets.save("long" * 15, {"endpoint": "https://127.0.0.1:9/" + "<b>" * 40}, author="")
+    add_target_and_remove_its_token(page, check)
+    NotificationTarget.objects.filter(name="thumbnails").update(sent_early=1200, recovered=3)
     take_turn("thumbnails")
     page.goto("/admin/notifications/")
     check("full")

@@ -4,10 +4,12 @@ import json
 import os
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 import requests
 from aws_lambda_powertools.utilities.parser.models import S3RecordModel
+from botocore.exceptions import EndpointConnectionError
 
 from tests.probe.cluster import wait_until
 from tests.programs import program
@@ -164,3 +166,30 @@ def test_async_object_is_readable_on_every_node_when_its_event_arrives(pair):
         wait_until(lambda: len(hook.records) == 2, 30, "the held event arrives")
         clients[1].head_object(Bucket="announced", Key="held")
         wait_for(pair, nodes, "announced", waiting=0, recovered=0, sent_early=0)
+
+
+@pytest.mark.long
+def test_member_that_missed_a_rule_sends_the_events_of_its_writes(pair):
+    nodes = first, second = pair.in_region("us-east-1")
+    clients = [pair.s3(node) for node in nodes]
+    clients[0].create_bucket(Bucket="missed")
+    clients[1].get_waiter("bucket_exists").wait(Bucket="missed", WaiterConfig={"Delay": 1})
+
+    def write():
+        with suppress(EndpointConnectionError):
+            return clients[1].put_object(Bucket="missed", Key="k", Body=b"x")
+
+    with webhook() as hook:
+        pair.steer_lanes(first, "pause")
+        pair.kill(second["node_id"])
+        try:
+            pair.api(first, "PUT", f"{API}missed/", {"endpoint": hook.url})
+            subscribe(clients[0], rule("missed"), bucket="missed")
+            # It does not get ready while it lacks the rule, but it takes writes.
+            pair.start_alone(second["node_id"])
+            wait_until(write, 60, "the restarted node takes a write")
+        finally:
+            pair.steer_lanes(first, "resume")
+        wait_for(pair, [second], "missed", recovered=1, delivered=1)
+        clients[0].head_object(Bucket="missed", Key="k")
+    assert sizes(hook) == [1]

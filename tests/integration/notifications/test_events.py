@@ -14,6 +14,7 @@ from rs3gw.notifications.core.targets import BadTarget
 from rs3gw.notifications.delivery import take_turn
 from rs3gw.s3 import tasks
 from rs3gw.s3.accounts import access_keys, users
+from rs3gw.storage import commit
 from tests.integration.s3.in_process import client_with
 from tests.webhooks import rule, subscribe
 
@@ -183,3 +184,14 @@ def test_a_new_target_gets_nothing_of_an_earlier_one_of_its_name(s3, hook):
     subscribe(s3, rule())
     put(s3, "new")
     assert delivered_keys(hook) == ["sent", "new"]
+
+
+def test_read_that_cannot_be_queued_is_counted_as_dropped(s3, hook, monkeypatch):
+    put(s3, "k")
+    subscribe(s3, rule("hook", "s3:ObjectAccessed:*"))
+    with monkeypatch.context() as patch:
+        patch.setattr(commit, "run_soon", lambda _: False)
+        s3.head_object(**KEY)
+    s3.head_object(**KEY)
+    assert delivered_keys(hook) == ["k"]
+    assert status.of_all()[0].dropped == 1
