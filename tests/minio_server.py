@@ -88,10 +88,10 @@ class MinioServer(_Server):
             {"s3_url": self.url, "region": "us-east-1"}, key, SECRET_KEY, **config
         )
 
-    def policy_file(self, *statements):
+    def policy_file(self, *statements, name="policy"):
         document = {"Version": "2012-10-17", "Statement": statements}
-        (self.directory / "policy.json").write_text(json.dumps(document))
-        return "policy.json"
+        (self.directory / f"{name}.json").write_text(json.dumps(document))
+        return f"{name}.json"
 
     def export(self, kind, target="old"):
         """Return the path of a new export of the kind `bucket` or `iam`."""

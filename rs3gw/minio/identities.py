@@ -122,7 +122,13 @@ class IdentityImport:
         )
         if key.ends_at and key.ends_at <= clock.utcnow():
             raise Skipped("It has expired.")
-        policy = "" if key.policy is None else convert(key.policy, item.notes)
+        root = key.user if owner == self.order.name else ""
+        policy = "" if key.policy is None else convert(key.policy, item.notes, root=root)
+        if key.policy is not None and not key.policy.get("Statement"):
+            item.notes.append(
+                "Its policy has no statement, so it may do nothing. If it should have the rights "
+                "of its user, remove the policy."
+            )
         if stored := access_keys.find_key(item.name):
             is_same = hmac.compare_digest(access_keys.secret_of(stored), key.secret)
             if not is_same or stored.owner != owner:

@@ -10,6 +10,7 @@ from replication.regions import region_rows, region_writes
 from replication.regions.destinations import minio_connections
 from rs3gw.minio.buckets import import_buckets
 from rs3gw.minio.core import exports
+from rs3gw.minio.core.policies import GENERAL_DIFFERENCES
 from rs3gw.minio.identities import IdentityImport
 from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result
@@ -59,7 +60,7 @@ def run(order: Order, *, is_dry_run: bool) -> Report:
         region_writes.save_s3_region(
             name=order.name, endpoints=endpoints, options=options, author=order.author
         )
-    _import_account(order, report)
+    _import_account(order, report, iam)
     # Keys come last, so that no client finds a bucket without its objects.
     import_buckets(order, report, buckets, listed)
     IdentityImport(order, report, iam).run()
@@ -103,7 +104,7 @@ def _check_account(order: Order, listed: set[str]) -> None:
         )
 
 
-def _import_account(order: Order, report: Report) -> None:
+def _import_account(order: Order, report: Report, iam: exports.Iam) -> None:
     is_new = order.name != ROOT and users.find_user(order.name) is None
     if is_new and not report.is_dry_run:
         users.create_user(user_id=order.name, author=order.author)
@@ -111,3 +112,5 @@ def _import_account(order: Order, report: Report) -> None:
         item.result = Result.NEW if is_new else Result.EXISTS
         if order.signing_region not in ("us-east-1", settings.RS3GW_REGION):
             item.notes.append(f"Clients must change their region to {settings.RS3GW_REGION}.")
+        if iam.keys:
+            item.notes += GENERAL_DIFFERENCES

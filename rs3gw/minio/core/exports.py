@@ -124,7 +124,9 @@ def _iam(files: Mapping[str, Any]) -> Iam:
 
 def _service_account(value: Mapping[str, Any]) -> Key:
     policy, end = value.get("sessionPolicy") or {}, value.get("expiration")
-    inherits = value["claims"].get("sa-policy") == "inherited-policy"
+    # MinIO's console stores `null` or `{}` for a key without a policy of its own.
+    is_blank = not (policy.get("Version") or policy.get("ID")) and policy.get("Statement") is None
+    inherits = is_blank or value["claims"].get("sa-policy") == "inherited-policy"
     return Key(
         user=str(value["parent"]),
         secret=str(value["secretKey"] or ""),
