@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import subprocess
+import zipfile
 from contextlib import ExitStack
 
 from tests.crash.client import SECRET_KEY
@@ -13,6 +14,7 @@ from tests.servers import ENDS_WITH_US, _Server, wait_until
 from tests.webhooks import webhook
 
 ROOT_USER = "minio-root"
+HOOK_TOKEN = "token-of-the-hook"
 
 
 class Mc:
@@ -50,7 +52,7 @@ class MinioServer(_Server):
         self.s3 = self.client(ROOT_USER)
         self._kms_key = base64.b64encode(os.urandom(32)).decode()
         with ExitStack() as stack:
-            self._hook = stack.enter_context(webhook())
+            self.hook = stack.enter_context(webhook())
             stack.callback(self.stop)
             self.start()
             self._stack = stack.pop_all()
@@ -66,7 +68,8 @@ class MinioServer(_Server):
             "MINIO_ROOT_PASSWORD": SECRET_KEY,
             "MINIO_KMS_SECRET_KEY": f"key:{self._kms_key}",
             "MINIO_NOTIFY_WEBHOOK_ENABLE_HOOK": "on",
-            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": self._hook.url,
+            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": self.hook.url,
+            "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_HOOK": HOOK_TOKEN,
             **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
         }
         words = ["server", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]
@@ -88,10 +91,17 @@ class MinioServer(_Server):
             {"s3_url": self.url, "region": "us-east-1"}, key, SECRET_KEY, **config
         )
 
-    def policy_file(self, *statements, name="policy"):
+    def policy_file(self, *statements):
         document = {"Version": "2012-10-17", "Statement": statements}
-        (self.directory / f"{name}.json").write_text(json.dumps(document))
-        return f"{name}.json"
+        (self.directory / "policy.json").write_text(json.dumps(document))
+        return "policy.json"
+
+    def import_iam(self, **files):
+        """Create many users, policies or keys at once, from files as an IAM export has them."""
+        with zipfile.ZipFile(self.directory / "given.zip", "w") as archive:
+            for name, content in files.items():
+                archive.writestr(f"iam-assets/{name}.json", json.dumps(content))
+        self.mc("admin cluster iam import old given.zip")
 
     def export(self, kind, target="old"):
         """Return the path of a new export of the kind `bucket` or `iam`."""

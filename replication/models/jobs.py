@@ -269,6 +269,12 @@ class CopyJob(DifferingKeys, Job):
         is_folder = self.kind == CopyKind.EMPTY and self.key
         return f"{'Empty a folder' if is_folder else self.get_kind_display()}: {what}"
 
+    @property
+    def percent(self) -> int:
+        """An import that has left objects behind stays below 100."""
+        is_incomplete = self.kind == CopyKind.IMPORT and self.left > 0
+        return min(super().percent, 99) if is_incomplete else super().percent
+
     def note_difference(self, cause: str, bucket: str, key: str) -> None:
         self.differing += 1
         super().note_difference(cause, bucket, key)

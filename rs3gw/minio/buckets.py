@@ -7,9 +7,9 @@ from replication.models import CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from rs3gw.minio.core.bucket_settings import SETTINGS, UNUSED_FILE, Converter
+from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result, Skipped
-from rs3gw.notifications import targets
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_new_bucket_name
@@ -19,7 +19,11 @@ Files = Mapping[str, bytes]
 
 
 def import_buckets(
-    order: Order, report: Report, exported: Mapping[str, Files], listed: Collection[str]
+    order: Order,
+    report: Report,
+    exported: Mapping[str, Files],
+    listed: Collection[str],
+    target_names: Mapping[MinioTarget, str],
 ) -> None:
     for name in sorted({*exported, *listed}):
         with report.item("bucket", name) as item:
@@ -36,7 +40,9 @@ def import_buckets(
             unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
             item.notes += [f"The unknown file {file} is left out." for file in unknown]
             for file in filter(exported[name].__contains__, SETTINGS):
-                _import_setting(order, report, name, SETTINGS[file], exported[name][file])
+                _import_setting(
+                    order, report, name, SETTINGS[file], exported[name][file], target_names
+                )
             # After the end of an import, another one would bring back what clients have deleted.
             is_due = job is None or job.state == JobState.CANCELLED or imports.advice_of(job)
             if is_due and not report.is_dry_run:
@@ -63,13 +69,20 @@ def _check(order: Order, name: str, bucket: Bucket | None, job: CopyJob | None) 
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
 
-def _import_setting(order: Order, report: Report, name: str, setting: str, data: bytes) -> None:
+def _import_setting(
+    order: Order,
+    report: Report,
+    name: str,
+    setting: str,
+    data: bytes,
+    target_names: Mapping[MinioTarget, str],
+) -> None:
     bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
     with report.item("setting", f"{name}: {label}") as item:
         classes = StorageClass.objects.values_list("name", flat=True)
-        document = Converter(name, item.notes, classes, targets.of_account(order.name)).convert(
-            setting, data
-        )
+        document = Converter(
+            name, item.notes, classes, report.usable("target"), target_names
+        ).convert(setting, data)
         if not document:
             item.result = Result.SKIPPED
         elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):

@@ -1,5 +1,7 @@
 """Imports a MinIO, or says what that would do. A second run adds only what is missing."""
 
+from contextlib import suppress
+
 from django.conf import settings
 
 from cluster import selectors as cluster
@@ -10,10 +12,13 @@ from replication.regions import region_rows, region_writes
 from replication.regions.destinations import minio_connections
 from rs3gw.minio.buckets import import_buckets
 from rs3gw.minio.core import exports
+from rs3gw.minio.core.notification_rules import target_names
 from rs3gw.minio.core.policies import GENERAL_DIFFERENCES
+from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.minio.identities import IdentityImport
 from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result
+from rs3gw.minio.target_import import import_targets
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
@@ -53,22 +58,28 @@ def run(order: Order, *, is_dry_run: bool) -> Report:
             f"The region {order.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
         )
-    listed = _list_buckets(order, endpoints[0])
+    listed, config = _read_minio(order, endpoints[0])
     _check_account(order, listed)
     report = Report(is_dry_run)
     if region is None and not is_dry_run:
         region_writes.save_s3_region(
             name=order.name, endpoints=endpoints, options=options, author=order.author
         )
-    _import_account(order, report, iam)
+    _import_account(order, report, _notes_on_rights(config) if iam.keys else [])
+    names = target_names(
+        files["notification.xml"] for files in buckets.values() if "notification.xml" in files
+    )
+    import_targets(order, report, names, config or ServerConfig.parse(""))
     # Keys come last, so that no client finds a bucket without its objects.
-    import_buckets(order, report, buckets, listed)
+    import_buckets(order, report, buckets, listed, names)
     IdentityImport(order, report, iam).run()
     return report
 
 
-def _list_buckets(order: Order, endpoint: str) -> set[str]:
+def _read_minio(order: Order, endpoint: str) -> tuple[set[str], ServerConfig | None]:
+    """Return the names of MinIO's buckets, and its configuration if it shows that."""
     # The client library is large: only nodes that import load it.
+    from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
     from replication.regions.s3_endpoints.endpoint import Access, open_client
     from replication.regions.s3_endpoints.errors import translated
 
@@ -88,7 +99,25 @@ def _list_buckets(order: Order, endpoint: str) -> set[str]:
         raise ControlError(
             f"{endpoint} is not an S3 endpoint. Use MinIO's API port, not its console."
         )
-    return {str(bucket.get("Name")) for bucket in answer["Buckets"]}
+    config = None
+    with suppress(AdminApiUnavailable, PeerError, EventRefused):
+        config = ServerConfig.parse(read_config(open_client(access), order.secret_key))
+    return {str(bucket.get("Name")) for bucket in answer["Buckets"]}, config
+
+
+def _notes_on_rights(config: ServerConfig | None) -> list[str]:
+    notes = list(GENERAL_DIFFERENCES)
+    if config is None:
+        notes.append(
+            "MinIO's admin API cannot be read at this address. If MinIO uses an access management "
+            "plugin, its users get the rights of their policies here instead."
+        )
+    elif config.get("policy_plugin", "url") or config.get("policy_opa", "url"):
+        notes.append(
+            "MinIO lets a plugin decide all requests. Here the policies decide, which may allow "
+            "more: check them before you import."
+        )
+    return notes
 
 
 def _check_account(order: Order, listed: set[str]) -> None:
@@ -104,7 +133,7 @@ def _check_account(order: Order, listed: set[str]) -> None:
         )
 
 
-def _import_account(order: Order, report: Report, iam: exports.Iam) -> None:
+def _import_account(order: Order, report: Report, notes: list[str]) -> None:
     is_new = order.name != ROOT and users.find_user(order.name) is None
     if is_new and not report.is_dry_run:
         users.create_user(user_id=order.name, author=order.author)
@@ -112,5 +141,4 @@ def _import_account(order: Order, report: Report, iam: exports.Iam) -> None:
         item.result = Result.NEW if is_new else Result.EXISTS
         if order.signing_region not in ("us-east-1", settings.RS3GW_REGION):
             item.notes.append(f"Clients must change their region to {settings.RS3GW_REGION}.")
-        if iam.keys:
-            item.notes += GENERAL_DIFFERENCES
+        item.notes += notes

@@ -1,5 +1,7 @@
 """What becomes of statements in MinIO's policies that cannot be kept exactly."""
 
+import json
+
 import pytest
 
 from rs3gw.minio.core.policies import convert
@@ -49,3 +51,22 @@ def test_a_star_does_not_grow_to_features_that_the_user_did_not_have(action):
 def test_an_unknown_format_is_refused(statement):
     with pytest.raises(S3Error, match="unknown format"):
         decide(statement, "s3:GetObject")
+
+
+def test_a_bucket_policy_with_a_star_can_be_saved():
+    by_prefix = {"Condition": {"StringLike": {"s3:prefix": "secret/*"}}}
+    statements = [
+        {"Effect": effect, "Principal": "*", "Action": "s3:*", "Resource": resources} | more
+        for effect, resources, more in (
+            ("Allow", ["arn:aws:s3:::data", "arn:aws:s3:::data/*"], {}),
+            ("Deny", ["arn:aws:s3:::data/secret/*"], {}),
+            ("Deny", ["arn:aws:s3:::data", "arn:aws:s3:::data/*"], by_prefix),
+        )
+    ]
+    text = convert({"Statement": statements}, [], bucket="data")
+    assert [one["Effect"] for one in json.loads(text)["Statement"]].count("Deny") == 2
+
+
+def test_a_deny_of_an_action_that_only_minio_has_is_dropped():
+    statement = ALL | {"Effect": "Deny", "Action": ["s3:ForceDeleteBucket", "s3:PutObject"]}
+    assert decide(statement, "s3:PutObject") == ("deny", False)

@@ -58,6 +58,7 @@ OBJECTS_MAX = 2_000_000_000
 NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
 GONE_THERE = "deleted at the source"
+NOT_SEARCHED = "may hide keys that were not copied"
 
 
 def start(
@@ -311,7 +312,7 @@ class _Walk:
 
     def _note_difference(self, cause: str, key: str) -> None:
         # Count only what an operator must look at, not keys that were changed here on purpose.
-        self._job.left += cause in (NOT_READ, NOT_STORED)
+        self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
         self._job.note_difference(cause, self._bucket.name, key)
 
     def _in_parallel(self, keys: Sequence[_Key]) -> list[tuple[int, str]]:
@@ -379,6 +380,41 @@ class _ExactWalk(_Walk):
     def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
         return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
 
+    def _import_all(self, keys: Sequence[_Key]) -> bool:
+        if not super()._import_all(keys):
+            return False
+        if self._job.phase != Phase.LAST:
+            return True
+        hidden = self._hidden_keys([key.newest.key for key in keys])
+        for start in range(0, len(hidden), KEYS_AT_ONCE):
+            chunk = hidden[start : start + KEYS_AT_ONCE]
+            if self._turn.is_halted() or not super()._import_all(self._plan(chunk)):
+                return False
+        self._job.done_objects += len(hidden)
+        self._job.done_bytes += sum(one.size_bytes for versions in hidden for one in versions)
+        return True
+
+    def _hidden_keys(self, listed: Sequence[str]) -> list[list[Listed]]:
+        """Return the keys such as `a/b`, which MinIO does not list while there is an object `a`."""
+        # An empty result means something only if the same request finds a key that exists.
+        if not any(map(self._source.is_on_drives, listed[:3])):
+            if NOT_SEARCHED not in self._job.causes:
+                self._note_difference(NOT_SEARCHED, listed[0])
+            return []
+        hidden: list[list[Listed]] = []
+        with ThreadPoolExecutor(settings.RS3GW_S3_REGION_CONNECTIONS, "import") as pool:
+            for key, below in zip(listed, pool.map(self._keys_below, listed), strict=True):
+                if below is None:
+                    self._note_difference(NOT_SEARCHED, key)
+                hidden += below or []
+        return hidden
+
+    def _keys_below(self, key: str) -> list[list[Listed]] | None:
+        try:
+            return self._source.keys_below(key)
+        finally:
+            release_connections()
+
     def _fetch(self, key: _Key) -> tuple[int, str]:
         history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
         history.sync(key.wanted, with_attributes=self._job.phase == Phase.LAST)
@@ -404,6 +440,9 @@ class _ExactWalk(_Walk):
             chunk := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
         ):
             for key in chunk:
+                if "/" in key and self._source.is_on_drives(key):
+                    # It is only hidden, and is updated with the key that hides it.
+                    continue
                 if not is_emptied:
                     KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
                 if gone([], entries_of(self._bucket, key)):

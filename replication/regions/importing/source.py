@@ -1,6 +1,7 @@
 """Reads a bucket at another S3 server, and validates the server's answers."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC
 from typing import Any
 
@@ -10,6 +11,7 @@ from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.models import ReplicationRegion
+from replication.regions.core import minio_formats
 from replication.regions.core.imports import (
     LISTED_MAX,
     TAGS_MAX,
@@ -23,6 +25,7 @@ from replication.regions.core.imports import (
     parts_in,
 )
 from replication.regions.core.s3_endpoint import CONTENT_NAME, IDENTITY_NAME
+from replication.regions.importing import minio_admin_api
 from replication.regions.s3_endpoints import buckets
 from replication.regions.s3_endpoints.buckets import Connection
 from replication.regions.s3_endpoints.errors import is_bucket_missing, translated
@@ -75,6 +78,41 @@ class Source:
         except _NoSuchObject:
             return []
         return [self._parse_object(key, answer.get("VersionId", NULL_VERSION), answer).listed]
+
+    def is_on_drives(self, key: str) -> bool:
+        """Return whether MinIO stores a key, listed or not; False if it does not say."""
+        try:
+            return bool(self._inspect(minio_formats.pattern_of(key), key).get(key))
+        except minio_admin_api.AdminApiUnavailable:
+            return False
+
+    def keys_below(self, key: str) -> list[list[Listed]] | None:
+        """Return the versions of the keys that MinIO hides behind an object, the oldest first.
+
+        None if MinIO does not say.
+        """
+        found: dict[str, list[Listed]] = {}
+        try:
+            for pattern in minio_formats.patterns_below(key):
+                found |= self._inspect(pattern, key)
+        except minio_admin_api.AdminApiUnavailable:
+            return None
+        keys = (list(filter(None, map(self._completed, found[name]))) for name in sorted(found))
+        return [versions for versions in keys if versions]
+
+    def _inspect(self, pattern: str, prefix: str) -> dict[str, list[Listed]]:
+        return minio_admin_api.inspect(self._connection.client, self._bucket, pattern, prefix)
+
+    def _completed(self, listed: Listed) -> Listed | None:
+        """Return a version with its entity tag and size; None if it no longer exists."""
+        if listed.is_delete:
+            return listed
+        try:
+            found = self.head(listed.key, listed.version_id)
+        except EventRefused:
+            # Copying it fails too, and reports the key.
+            return listed
+        return found and replace(found.listed, modified_ms=listed.modified_ms)
 
     def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""

@@ -1,17 +1,17 @@
 """Turns the files of one bucket in MinIO's export into S3's documents."""
 
 import json
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 from replication.core import setting_table
 from rs3gw.minio.core import policies
 from rs3gw.minio.core.exports import SHAPE_ERRORS
+from rs3gw.minio.core.notification_rules import MinioTarget, convert_rules
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
-from rs3gw.s3.notifications.core.documents import parse_notification
 
 # The setting of each file, in the order in which they can be set.
 SETTINGS = {row.minio_file: name for name, row in setting_table.SETTINGS.items() if row.minio_file}
@@ -30,12 +30,14 @@ class Converter:
         notes: Gets a sentence for each part that does not fit.
         classes: The storage classes of this region.
         targets: The notification targets that the bucket may use.
+        target_names: The names here of MinIO's targets.
     """
 
     bucket: str
     notes: list[str]
     classes: Collection[str]
     targets: Collection[str]
+    target_names: Mapping[MinioTarget, str] = field(default_factory=dict)
 
     def convert(self, setting: str, data: bytes) -> str:
         """Return the document of a setting, or raise `S3Error` if none of it fits."""
@@ -79,19 +81,7 @@ class Converter:
         return ""
 
     def _notification(self, data: bytes) -> str:
-        root = xml.parse(data)
-        for number, rule in enumerate(root, start=1):
-            names = [one.text for one in _remove(rule, "Id") if one.text]
-            SubElement(rule, "Id").text = names[0] if names else f"minio-{number}"
-        for arn in root.iter("Queue"):
-            *_, name, kind = str(arn.text).split(":")
-            # MinIO calls the default target of each kind `_`.
-            arn.text = f"arn:minio:sqs::{kind if name == '_' else name.lower()}:{kind}"
-        rules = parse_notification(tostring(root), region="", new_id=str)
-        missing = sorted({rule.target for rule in rules}.difference(self.targets))
-        for name in missing:
-            self.notes.append(f"Add the notification target {name} for the account; import again.")
-        return _text(root) if rules and not missing else ""
+        return convert_rules(data, self.notes, self.target_names, self.targets)
 
     def _lifecycle(self, data: bytes) -> str:
         kept = Element("LifecycleConfiguration")

@@ -85,7 +85,7 @@ class Conditions:
         if key.lower() in _EMPTY_IF_ABSENT and name == "Null":
             fixed = ""
         if fixed is not None:
-            self.never_holds |= not _holds(operator, values, (fixed,))
+            self.never_holds |= not holds(operator, values, (fixed,))
         elif name.startswith("Date") and key.lower() == "aws:epochtime":
             # MinIO cannot read a number as a date.
             self.never_holds = True
@@ -135,13 +135,14 @@ def _same_operator(qualifier: str, name: str) -> str:
 
 def _with_absent_as_empty(operator: str, values: list[Any]) -> str:
     """Return the operator that treats a missing key as `operator` treats an empty value."""
-    wanted = _holds(operator, values, ("",))
-    if wanted == _holds(operator, values, ()):
+    wanted = holds(operator, values, ("",))
+    if wanted == holds(operator, values, ()):
         return operator
     name = operator.rpartition(":")[2].removesuffix("IfExists")
     return f"{name}IfExists" if wanted else f"ForAnyValue:{name}"
 
 
-def _holds(operator: str, values: list[Any], given: tuple[str, ...]) -> bool:
+def holds(operator: str, values: list[Any], given: tuple[str, ...]) -> bool:
+    """Return whether a condition holds here if its key has the `given` values."""
     condition = compile_condition(operator, "key", tuple(map(str, values)), variables=True)
     return condition.holds(given, no_variables)

@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from rs3gw.minio.core.action_mapping import is_on_objects, map_actions, shortened
-from rs3gw.minio.core.condition_mapping import OTHER_VARIABLE, Conditions, bind_user
+from rs3gw.minio.core.condition_mapping import OTHER_VARIABLE, Conditions, bind_user, holds
 from rs3gw.minio.core.exports import SHAPE_ERRORS
 from rs3gw.minio.core.resource_mapping import Resources, map_resources
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import parse_bucket_policy, parse_user_policy
+from rs3gw.s3.core.policies import action_names, condition_keys, review
 
 Statement = dict[str, Any]
 # Requests that need other actions here than in MinIO, whatever a policy says.
@@ -63,10 +63,8 @@ def convert(document: Any, notes: list[str], *, bucket: str = "", root: str = ""
         raise S3Error("MalformedPolicy", "The policy has an unknown format.") from None
     # MinIO exports sets in changing order; a second import must find the same text.
     text = json.dumps({"Version": "2012-10-17", "Statement": _sorted(statements)})
-    if not bucket:
-        parse_user_policy(text)
-    elif statements:
-        parse_bucket_policy(text, bucket=bucket)
+    if statements:
+        review.check(text, bucket=bucket)
     return text if statements else ""
 
 
@@ -93,7 +91,22 @@ def _for_anonymous(given: list[Statement], notes: list[str]) -> list[Statement]:
         )
         return public
     statements = [new for old in public for new in _convert(old, notes, "")]
-    return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in statements]
+    fitted = filter(None, map(_fit_to_bucket, statements))
+    return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in fitted]
+
+
+def _fit_to_bucket(statement: Statement) -> Statement | None:
+    """Remove the actions and conditions that a bucket policy may not have, and that do nothing."""
+    actions = set(statement["Action"]) - {"s3:CreateBucket", "s3:ListAllMyBuckets"}
+    kept: dict[str, dict[str, Any]] = {}
+    for operator, keys in statement.get("Condition", {}).items():
+        for name, values in keys.items():
+            key = condition_keys.find(name)
+            if key is None or key.actions is None or key.actions & actions:
+                kept.setdefault(operator, {})[name] = values
+            elif not holds(operator, values, ()):
+                return None
+    return statement | {"Action": list(actions), "Condition": kept} if actions else None
 
 
 def _is_for_everybody(principal: Any) -> bool:
@@ -126,6 +139,7 @@ def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[S
     named, excepted = _listed(old.get("Action")), _listed(old.get("NotAction"))
     actions = map_actions(named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "")
     of_sts = [name for name in named if is_deny and name.startswith("sts:")]
+    of_sts = list(filter(action_names.matching, of_sts))
     if not actions and not of_sts:
         return
     # Here only reads know the tags of their object.
@@ -151,7 +165,22 @@ def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[S
     if of_sts:
         # MinIO ignores the resources of these actions.
         yield base | {"Action": of_sts, "Resource": ["*"]}
-    for some_actions, patterns in _parts(actions, resources, is_deny=is_deny):
+    yield from _statements(base, actions, element, resources)
+
+
+def _statements(
+    base: Statement, actions: set[str], element: str, resources: Resources
+) -> Iterator[Statement]:
+    """Yield `base` with the actions and resources, split in two if they need other patterns."""
+    is_deny = base["Effect"] != "Allow"
+    if resources.can_share_statement and "Principal" not in base:
+        parts = [(shortened(actions, is_deny=is_deny), resources.buckets | resources.objects)]
+    else:
+        on_objects = set(filter(is_on_objects, actions))
+        # A bucket policy is refused if an action fits none of its resources.
+        objects = frozenset(one for one in resources.objects if set(one) & set("/*?"))
+        parts = [(on_objects, objects), (actions - on_objects, resources.buckets)]
+    for some_actions, patterns in parts:
         if not some_actions or (not patterns and element == "Resource"):
             continue
         new = base | {"Action": list(some_actions)}
@@ -173,13 +202,3 @@ def _resources(old: Statement, element: str, caller: str | None) -> tuple[Resour
     if not given and old["Effect"] != "Allow":
         patterns = ["*"]
     return map_resources(patterns, is_bucket_policy="Principal" in old), unknown
-
-
-def _parts(
-    actions: set[str], resources: Resources, *, is_deny: bool
-) -> list[tuple[set[str], frozenset[str]]]:
-    """Return the actions and patterns of each statement that is needed."""
-    if resources.can_share_statement:
-        return [(shortened(actions, is_deny=is_deny), resources.buckets | resources.objects)]
-    on_objects = set(filter(is_on_objects, actions))
-    return [(on_objects, resources.objects), (actions - on_objects, resources.buckets)]

@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
-from replication.regions.importing import source
+from replication.regions.importing import minio_admin_api, source
 from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.run import Position, Walk
@@ -165,8 +165,44 @@ def test_copies_stay_if_minio_only_stops_listing_them(move):
     move.put("a")
 
     assert move.read("a/b") == b"old"
-    move.finish()
+    assert move.finish().causes == {}
     assert ids(move.new, move, "a/b")[::-1] == written
+
+
+@pytest.mark.parametrize("parent", ["a", "dir/ ä+%3F&*?..b", "x[1]\\y"])
+def test_keys_that_minio_hides_behind_an_object_are_copied(move, parent):
+    move.mc(f"mb {move.path}")
+    move.put(f"{parent}/b", b"before versioning")
+    move.mc(f"version enable {move.path}")
+    for name in ("b", "b", "c/d/e", "c", "deleted"):
+        move.put(f"{parent}/{name}", name.encode(), Tagging="a=b")
+    move.put(f"{parent}/folder/", b"")
+    move.old.delete_object(**move.at(f"{parent}/deleted"))
+    visible = history(move.old, move.bucket)
+    # A delete marker hides keys as well.
+    move.put(parent)
+    move.old.delete_object(**move.at(parent))
+    move.start()
+
+    job = move.finish()
+
+    assert (job.causes, job.percent, job.done_objects) == ({}, 100, 6)
+    assert move.read(f"{parent}/c/d/e") == b"c/d/e"
+    copied = history(move.new, move.bucket, f"{parent}/")
+    copied["Versions"] = [row for row in copied["Versions"] if not row["Key"].endswith("/e")]
+    assert copied == visible
+
+
+def test_an_import_stays_below_100_percent_if_hidden_keys_cannot_be_searched(move, monkeypatch):
+    move.mc(f"mb {move.path}")
+    move.put("a/b")
+    move.put("a")
+    move.start()
+    monkeypatch.setattr(minio_admin_api, "RESPONSE_BYTES_MAX", 0)
+
+    job = move.finish()
+
+    assert (job.percent, job.causes) == (99, {"may hide keys that were not copied": 1})
 
 
 def test_copies_stay_if_minio_is_emptied_too_early(move):

@@ -10,6 +10,7 @@ from django.core.management import call_command
 
 from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
+from replication.regions.importing import minio_admin_api
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.minio.core.bucket_settings import Converter
@@ -20,6 +21,7 @@ from rs3gw.s3.accounts import access_keys, policies, users
 from rs3gw.storage import selectors
 from tests.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views
+from tests.minio_server import HOOK_TOKEN
 
 PAGE = "/admin/move-from-minio/"
 EVERYTHING = '{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}'
@@ -78,11 +80,47 @@ def test_a_dry_run_changes_nothing_and_says_what_the_import_does(move):
     assert str(2**30) in selectors.get_bucket(move.bucket).quota
 
 
+def test_a_new_target_gets_minios_address_format_and_token(move):
+    move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --event put,ilm,replica")
+
+    plan = move.start(is_dry_run=True)
+    assert not targets.of_account("minio")
+    assert move.start() == plan
+
+    assert "s3:Replication:* is left out" in str(plan[f"setting {move.bucket}: notification"].notes)
+    [rule] = move.new.get_bucket_notification_configuration(Bucket=move.bucket)[
+        "QueueConfigurations"
+    ]
+    assert set(rule["Events"]) == {"s3:ObjectCreated:*", "s3:LifecycleTransition"}
+    targets.test(targets.get("hook"))
+    headers, body = move.minio.hook.messages[-1]
+    assert headers["Authorization"] == f"Bearer {HOOK_TOKEN}" and b"EventName" in body
+    assert move.start()["target hook"].result == "exists"
+
+
+@pytest.mark.parametrize(("host", "gets_token"), [("127.0.0.1", True), ("127.0.0.2", False)])
+def test_an_unused_target_is_switched_to_minios_format(move, host, gets_token):
+    move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook")
+    target = {"endpoint": f"http://{host}:9", "accounts": ["*"], "is_enabled": False}
+    targets.save("hook", target, author="")
+
+    notes = str(move.start()["target hook"].notes)
+
+    assert targets.get("hook").message_format == "minio"
+    assert bool(targets.get("hook").sealed_token) == gets_token == ("no token" not in notes)
+    targets.save("hook", {"message_format": "s3"}, author="")
+    assert "without EventName" in str(move.start()["target hook"].notes)
+    assert targets.get("hook").message_format == "s3"
+
+
 def test_notification_rules_come_once_their_target_exists_and_skip_old_objects(move, monkeypatch):
     move.put("old.jpg")
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --suffix .jpg")
     name = f"setting {move.bucket}: notification"
-    assert "target hook" in move.start()[name].notes[0]
+    with monkeypatch.context() as patch:
+        patch.setattr(minio_admin_api, "RESPONSE_BYTES_MAX", 0)
+        items = move.start()
+    assert "target hook" in items[name].notes[-1] and "token" in items["target hook"].notes[0]
     target = {"endpoint": "http://127.0.0.1:9", "accounts": ["minio"], "is_enabled": False}
     targets.save("hook", target, author="")
     assert move.start()[name].result == "new"

@@ -1,7 +1,5 @@
 """The same keys send the same requests to a real MinIO and to the node that has imported it."""
 
-from concurrent.futures import ThreadPoolExecutor
-
 import pytest
 from botocore import UNSIGNED
 from botocore.credentials import Credentials
@@ -15,6 +13,10 @@ from tests.integration.s3.in_process import client_of_views, client_with
 def statement(effect, actions, resource="*", **more):
     named = [f"s3:{action}" for action in actions.split()]
     return {"Effect": effect, "Action": named, "Resource": [f"arn:aws:s3:::{resource}"], **more}
+
+
+def document(statements):
+    return {"Version": "2012-10-17", "Statement": statements}
 
 
 def when(operator, key, *values):
@@ -31,6 +33,7 @@ def deny(actions, resource="*", **more):
 
 ALL = statement("Allow", "*")
 LIST = "ListBucket ListBucketVersions"
+PAST = "2020-01-01T00:00:00Z"
 SSE = "s3:x-amz-server-side-encryption"
 # These must decide every request as MinIO does, and get no note.
 EXACT = {
@@ -57,8 +60,8 @@ EXACT = {
     + allow("PutObject", **when("StringLike", "s3:x-amz-copy-source", "data/other*")),
     "by-name": allow("*", **when("StringEquals", "aws:username", "by-name")),
     "by-case": allow("GetObject", **when("StringEqualsIgnoreCase", "aws:userid", "BY-CASE")),
-    "by-date": allow("GetObject", **when("DateGreaterThan", "aws:CurrentTime", "2020-01-01T00:00:00Z")),
-    "by-epoch": allow("GetObject", **when("DateGreaterThan", "aws:EpochTime", "2020-01-01T00:00:00Z")),
+    "by-date": allow("GetObject", **when("DateGreaterThan", "aws:CurrentTime", PAST)),
+    "by-epoch": allow("GetObject", **when("DateGreaterThan", "aws:EpochTime", PAST)),
     "by-claim": allow("GetObject", **when("ForAllValues:StringNotEquals", "jwt:sub", "x")),
 }  # fmt: skip
 CONDITIONS = [
@@ -72,7 +75,7 @@ CONDITIONS = [
     ("Null", "s3:prefix", True),
     ("StringEquals", "s3:delimiter", "/"),
     ("NumericNotEquals", "s3:max-keys", 5),
-    ("NumericLessThan", "s3:max-keys", 5),
+    ("NumericGreaterThanIfExists", "s3:max-keys", 3),
     ("ForAllValues:NumericLessThan", "s3:max-keys", 5),
     ("Null", "aws:Referer", True),
     ("Null", "aws:Referer", False),
@@ -98,6 +101,7 @@ NOTED = {
     "no-list": ("listings of versions", deny("ListBucket")),
     "no-version-list": ("listings of versions", deny("ListBucketVersions")),
     "no-version-tags": ("MinIO ignores", deny("GetObjectVersionTagging")),
+    "by-tls": ("proxy", deny("*", **when("Bool", "aws:SecureTransport", "false"))),
     "listens": ("no equivalent", allow("ListenBucketNotification")),
 }
 POLICIES = EXACT | ON_LISTINGS | {name: statements for name, (_, statements) in NOTED.items()}
@@ -112,6 +116,7 @@ SERVICE_ACCOUNTS = {
     "of-disabled": ("disabled", None),
     "switched-off": ("member", None),
 }
+EMPTY_POLICIES = {"with-null": None, "with-braces": {}, "with-no-statement": document([])}
 BUCKET, UNKNOWN = {"Bucket": "data"}, "00000000-0000-4000-8000-000000000001"
 HOME, SCRATCH = BUCKET | {"Key": "home/a"}, BUCKET | {"Key": "home/scratch"}
 LISTINGS = {
@@ -197,14 +202,18 @@ class Caller:
 def set_up_identities(minio):
     mc = minio.mc
 
-    def add_user(name):
-        mc(f"admin user add old {name} {SECRET_KEY}")
-        if name in POLICIES:
-            mc(f"admin policy create old {name} {minio.policy_file(*POLICIES[name], name=name)}")
-            mc(f"admin policy attach old {name} --user {name}")
-
-    with ThreadPoolExecutor(2) as pool:
-        list(pool.map(add_user, (*POLICIES, *OTHERS)))
+    minio.import_iam(
+        policies={name: document(statements) for name, statements in POLICIES.items()},
+        users={
+            name: {"secretKey": SECRET_KEY, "status": "enabled"} for name in (*POLICIES, *OTHERS)
+        },
+        user_mappings={name: {"version": 1, "policy": name} for name in POLICIES},
+        svcaccts={
+            name: {"parent": "inside", "accessKey": name, "secretKey": SECRET_KEY, "status": "on"}
+            | {"claims": {}, "sessionPolicy": policy}
+            for name, policy in EMPTY_POLICIES.items()
+        },
+    )
     for group, members in (("team", "member disabled by-group"), ("off", "former also-former")):
         mc(f"admin group add old {group} {members}")
         mc(f"admin policy attach old readwrite --group {group}")
@@ -228,6 +237,7 @@ def set_up_identities(minio):
     minio.s3.put_bucket_policy(Bucket="data", Policy=(minio.directory / public).read_text())
 
 
+@pytest.mark.long
 def test_every_decision_is_as_in_minio_or_the_dry_run_names_the_difference(move, minio):
     move.bucket, move.path = "data", "old/data"
     move.mc("mb --with-versioning old/data")
@@ -241,7 +251,7 @@ def test_every_decision_is_as_in_minio_or_the_dry_run_names_the_difference(move,
 
     old, new = Caller(minio.client("any")), Caller(client_with("any", SECRET_KEY))
     here, differing, general = {}, {}, set()
-    for key in (*POLICIES, *OTHERS, *SERVICE_ACCOUNTS, ""):
+    for key in (*POLICIES, *OTHERS, *SERVICE_ACCOUNTS, *EMPTY_POLICIES, ""):
         asked = LISTINGS if key in ON_LISTINGS else requests
         there, here[key] = old.allowed(key, asked), new.allowed(key, asked)
         general |= (there ^ here[key]) & GENERAL.keys()
@@ -256,6 +266,7 @@ def test_every_decision_is_as_in_minio_or_the_dry_run_names_the_difference(move,
     for words in GENERAL.values():
         assert words in " ".join(plan["account minio"].notes)
     assert here["all"] >= requests.keys() - {"put public"}
+    assert here["with-braces"] == here["inside"]
     assert here["narrowed"] == {"get", "get by proxy", "get version"}
     assert access_keys.find_key("inherits").ends_at and not access_keys.find_key("narrowed").ends_at
     with pytest.raises(ClientError, match="AccessDenied"):
