@@ -112,7 +112,7 @@ class Source:
         except EventRefused:
             # Copying it fails too, and reports the key.
             return listed
-        return found and replace(found.listed, modified_ms=listed.modified_ms)
+        return replace(found.listed, modified_ms=listed.modified_ms) if found else None
 
     def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""
