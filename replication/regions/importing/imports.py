@@ -253,6 +253,8 @@ class _Walk:
             if not self._import_all(self._plan(chunk)):
                 return False
             if self._job.phase == Phase.LAST:
+                if not self._import_hidden(chunk):
+                    return False
                 is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
                 self._check_deleted(before, "" if is_end else chunk[-1][-1].key, chunk)
                 if self._turn.is_halted():
@@ -308,6 +310,10 @@ class _Walk:
                 self._note_difference(cause, key.newest.key)
             elif self._job.phase == Phase.LAST:
                 self._job.repaired += 1
+        return True
+
+    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+        """Fetch the keys that the source hides behind these; return False if the job was halted."""
         return True
 
     def _note_difference(self, cause: str, key: str) -> None:
@@ -380,15 +386,11 @@ class _ExactWalk(_Walk):
     def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
         return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
 
-    def _import_all(self, keys: Sequence[_Key]) -> bool:
-        if not super()._import_all(keys):
-            return False
-        if self._job.phase != Phase.LAST:
-            return True
-        hidden = self._hidden_keys([key.newest.key for key in keys])
+    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+        hidden = self._hidden_keys([versions[-1].key for versions in keys])
         for start in range(0, len(hidden), KEYS_AT_ONCE):
             chunk = hidden[start : start + KEYS_AT_ONCE]
-            if self._turn.is_halted() or not super()._import_all(self._plan(chunk)):
+            if self._turn.is_halted() or not self._import_all(self._plan(chunk)):
                 return False
         self._job.done_objects += len(hidden)
         self._job.done_bytes += sum(one.size_bytes for versions in hidden for one in versions)
