@@ -67,7 +67,7 @@ BLOCK = (
 POLICY = (
     b'{"Version":"2012-10-17","Statement":[{"Sid":"a","Effect":"Allow","Principal":{"AWS":"*"},'
     b'"Action":["s3:GetObject"],"Resource":"arn:aws:s3:::fuzz-0/*","Condition":{"IpAddress":'
-    b'{"aws:SourceIp":"10.0.0.0/8"},"NumericLessThan":{"s3:max-keys":"5"}}}]}'
+    b'{"aws:SourceIp":"10.0.0.0/8"},"NumericLessThan":{"s3:signatureAge":"5"}}}]}'
 )
 FORM = (
     b'--b\r\nContent-Disposition: form-data; name="key"\r\n\r\na/${filename}\r\n--b\r\n'
