@@ -153,7 +153,7 @@ class S3SettingHandler(SettingHandler):
         elif self.why_permanent:
             raise S3Error("InvalidRequest", self.why_permanent)
         else:
-            bucket_writes.delete_bucket_setting(bucket=bucket, name=self.name, author=author)
+            self.delete(self._request("DELETE", bucket, author=author))
 
     def request_headers(self, bucket: Bucket) -> dict[str, str]:
         """Return the headers that `write` sends along with a document."""

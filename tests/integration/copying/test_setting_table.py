@@ -264,7 +264,7 @@ def test_rest_sets_and_removes_every_setting(console):
         document = save(name, example.document).json()["document"]
         assert document == handlers.of(name).read(get_bucket("photos")) != ""
         assert save(name, '{"wrong": 1}').status_code == 400, name
-    permanent = {name for name in handlers.EDITABLE if save(name, "").status_code != 200}
+    permanent = {name for name in reversed(handlers.EDITABLE) if save(name, "").status_code != 200}
     assert permanent == {"versioning", "object_lock", "acl"}
     assert {name for name, text in console.get(REST).json().items() if text} == permanent
 
