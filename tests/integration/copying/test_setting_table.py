@@ -1,7 +1,6 @@
 """Every declared bucket setting works on each interface, and goes only where it is declared to."""
 
 import json
-from dataclasses import replace
 from typing import NamedTuple
 
 import pytest
@@ -25,6 +24,7 @@ from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.core import routes
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.setting_handlers import handlers
+from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler
 from rs3gw.storage.selectors import get_bucket
 from tests.integration.copying.regions import EAST, WEST, deliver, put
 from tests.integration.s3.in_process import client_with
@@ -367,7 +367,10 @@ def test_region_ignores_local_settings_that_another_region_sends(regions, photos
 
 
 def test_node_setting_is_not_logged_or_compared(photos, monkeypatch):
-    local = replace(SETTINGS["delete_guard"], scope=Scope.NODE)
+    class Handler(JsonSettingHandler):
+        defaults = {"count": 0}
+
+    local = BucketSetting(name="new", scope=Scope.NODE, standby=Standby.OWN, why_local="per node")
     monkeypatch.setitem(SETTINGS, local.name, local)
 
     def shared_state():
@@ -376,6 +379,6 @@ def test_node_setting_is_not_logged_or_compared(photos, monkeypatch):
 
     before = shared_state()
     for count in (5, 6):
-        handlers.of(local.name).write(photos, json.dumps({"count": count}), author="")
+        Handler(local).write(photos, json.dumps({"count": count}), author="")
         assert json.loads(stored()[local.name]) == {"count": count}
     assert shared_state() == before
