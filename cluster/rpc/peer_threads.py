@@ -13,7 +13,7 @@ from django.db import connection
 
 from rs3gw.common.database import release_connections
 
-THREADS_MAX = 32
+THREADS_MAX = 16
 WAITING_MAX = 1000
 IDLE_SECONDS = 30.0
 Key = tuple[str, str, str]

@@ -10,8 +10,8 @@ import logging
 import queue
 import threading
 from collections.abc import Collection, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 
 from django.db import connection
 
@@ -19,9 +19,10 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.electorate import joining_from_header, majority, sets_from_header
 from cluster.rpc import recent_failures
+from cluster.rpc.peer_threads import threads
 from replication.core.events import ReplicationEvent
 from replication.log import deliveries, entries, links, transport
-from replication.log.bodies import is_inline
+from replication.log.bodies import BLOB_PATH, is_inline
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency import AckTracker
 from rs3gw.common import clock
@@ -248,7 +249,6 @@ class Pusher:
     def __init__(self) -> None:
         self._peers: dict[str, PeerPusher] = {}
         self._lock = threading.Lock()
-        self._bodies = ThreadPoolExecutor(max_workers=16, thread_name_prefix="push-body")
 
     def peer(self, node_id: str) -> PeerPusher:
         with self._lock:
@@ -262,7 +262,9 @@ class Pusher:
         for node_id in node_ids:
             peer = self.peer(node_id)
             if large and not links.is_skipped(node_id):
-                self._bodies.submit(self._send_bodies_first, write, peer, large)
+                send = partial(self._send_bodies_first, write, peer, large)
+                if not threads.submit((node_id, "PUT", BLOB_PATH), send):
+                    write.fail(node_id)
             else:
                 peer.submit(write)
 
@@ -281,8 +283,6 @@ class Pusher:
             if not isinstance(error, cluster_transport.PeerError):
                 logger.exception("bodies for %s were not sent", peer.node_id)
             write.fail(peer.node_id)
-        finally:
-            connection.close()
 
 
 pusher = Pusher()

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
+from functools import partial
 from operator import itemgetter
 
 from django.conf import settings
@@ -17,6 +18,8 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import recent_failures
+from cluster.rpc.membership_endpoints import PING
+from cluster.rpc.peer_threads import threads
 from replication.log import lanes, transport
 from replication.log.core import circuit_breaker as core
 from replication.log.core.circuit_breaker import (
@@ -30,7 +33,6 @@ from replication.log.errors import DestinationRefused
 from replication.log.member_endpoints import EVENTS
 from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock, process_state
-from rs3gw.common.database import release_connections
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
@@ -359,12 +361,12 @@ def ensure_rows() -> None:
 
 
 def start_probe(key: LinkKey) -> None:
-    """Probe a member in a thread of its own, once at a time."""
+    """Probe a member in the background, once at a time."""
     if key in _probing:
         return
     _probing.add(key)
-    name = f"probe-{key.destination}"
-    threading.Thread(target=_probe, args=(key,), name=name, daemon=True).start()
+    if not threads.submit((key.destination, PING.method, PING.path), partial(_probe, key)):
+        _probing.discard(key)
 
 
 def _probe(key: LinkKey) -> None:
@@ -375,7 +377,6 @@ def _probe(key: LinkKey) -> None:
         logger.exception("a probe of %s failed", key.destination)
     finally:
         _probing.discard(key)
-        release_connections()
 
 
 def _ping(node_id: str) -> tuple[Outcome | None, str]:

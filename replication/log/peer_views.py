@@ -93,12 +93,12 @@ def sender_of(request: SignedRequest) -> applier.Sender:
     return applier.Sender(node_id=caller.node_id, region=caller.region)
 
 
-def refuse(status: int, code: str, message: str) -> JsonResponse:
+def _refuse(status: int, code: str, message: str) -> JsonResponse:
     return JsonResponse({"code": code, "message": message}, status=status)
 
 
 def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
-    response = refuse(429, code, message)
+    response = _refuse(429, code, message)
     response["Retry-After"] = str(seconds)
     return response
 
@@ -108,7 +108,7 @@ def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
 def events(request: SignedRequest) -> HttpResponse:
     """Apply a batch of events and answer with the result of each."""
     if request.method != EVENTS.method:
-        return refuse(405, "MethodNotAllowed", "Send a batch with POST.")
+        return _refuse(405, "MethodNotAllowed", "Send a batch with POST.")
     if not _apply_slots.acquire(blocking=False):
         REFUSED.inc()
         message = "This node is applying too many batches. Retry later with smaller ones."
@@ -128,9 +128,9 @@ def _apply(request: SignedRequest) -> HttpResponse:
             body = _decode_batch_frames(body, sender.region)
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
-        return refuse(400, "MalformedBatch", str(error))
+        return _refuse(400, "MalformedBatch", str(error))
     if is_member and progress.is_outdated(sender.node_id):
-        return refuse(
+        return _refuse(
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
         )
     if not is_member:
@@ -203,12 +203,12 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
     if not _SHA256.match(sha256):
-        return refuse(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
+        return _refuse(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
     if request.method == "PUT":
         return _take_blob(request, sha256)
     if sender_of(request).is_member() and request.method == "GET":
         return _give_blob(request, sha256)
-    return refuse(403, "Forbidden", "Only members of this region may read bodies.")
+    return _refuse(403, "Forbidden", "Only members of this region may read bodies.")
 
 
 def _take_blob(request: SignedRequest, sha256: str) -> HttpResponse:
@@ -224,14 +224,14 @@ def _take_blob(request: SignedRequest, sha256: str) -> HttpResponse:
             return _take_whole(sha256, chunks)
         return _receive_rest(sha256, start, chunks)
     except BrokenStream as error:
-        return refuse(400, "BrokenStream", str(error))
+        return _refuse(400, "BrokenStream", str(error))
 
 
 def _take_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     staged = blobs.stage_stored(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
-        return refuse(422, "BadDigest", "The bytes do not match the hash in the path.")
+        return _refuse(422, "BadDigest", "The bytes do not match the hash in the path.")
     inline = staged.inline
     if inline is not None:
         commit.run(lambda: rows.upsert_inline(sha256, inline))
@@ -245,19 +245,19 @@ def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpRespo
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
-        return refuse(422, error.code, error.message)
+        return _refuse(422, error.code, error.message)
 
 
 def _give_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     stored = blobs.open_held(sha256)
     if stored is None:
-        return refuse(404, BodyMissing.code, "This node does not hold that body.")
+        return _refuse(404, BodyMissing.code, "This node does not hold that body.")
     size_bytes = stored.size_bytes
     wanted = parse_count(request.GET.get("size", ""))
     if wanted is not None and wanted != size_bytes:
         stored.close()
         bodies.suspect_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
-        return refuse(404, BodyMissing.code, "This node's copy of that body is damaged.")
+        return _refuse(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
     start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)
     length = max(0, min(end, size_bytes - 1) - start + 1)
