@@ -26,11 +26,14 @@ GENERAL_DIFFERENCES = (
     "s3:GetObject decides that.",
     "An upload with tags also needs s3:PutObjectTagging here, and a copy of an object with tags "
     "s3:GetObjectTagging.",
+    "An upload with a legal hold also needs s3:PutObjectLegalHold here.",
+    "s3:CreateBucket is enough to create a bucket with Object Lock here. MinIO also asks for "
+    "s3:PutBucketObjectLockConfiguration and s3:PutBucketVersioning.",
     "A request that asks to bypass governance retention needs s3:BypassGovernanceRetention here, "
     "even if the object is not locked.",
     "ACLs: reading that of an object needs s3:GetBucketPolicy on the object here, not on its "
     "bucket, and setting it to private needs s3:PutObject. No imported user may set other ACLs, "
-    "which MinIO ignores in uploads.",
+    "which MinIO ignores in uploads, or that of a bucket.",
 )
 _ELEMENT = re.compile(r"Sid|Effect|Principal|Condition|(Not)?(Action|Resource)")
 # What `mc anonymous set` allows.

@@ -55,6 +55,7 @@ EXACT = {
     "no-policy": deny("GetBucketPolicy", "data/*"),
     "versions": allow("GetObjectVersion DeleteObjectVersion ListBucketVersions"),
     "version-star": allow("GetObjectVersion*"),
+    "creates": allow("CreateBucket"),
     "reads": allow("Get* List*"),
     "copies": allow("GetObject")
     + allow("PutObject", **when("StringLike", "s3:x-amz-copy-source", "data/other*")),
@@ -131,6 +132,7 @@ GENERAL = {
     "get missing": "missing key",
     "put with tags": "upload with tags",
     "bypass": "bypass governance",
+    "locked bucket": "bucket with Object Lock",
     "get acl": "ACLs",
     "put public": "ACLs",
 }
@@ -163,6 +165,7 @@ def all_requests(version_id):
         "head bucket": ("head_bucket", BUCKET),
         "policy": ("get_bucket_policy", BUCKET),
         "logging": ("get_bucket_logging", BUCKET),
+        "locked bucket": ("create_bucket", BUCKET | {"ObjectLockEnabledForBucket": True}),
         "buckets": ("list_buckets", {}),
     }
 
@@ -193,7 +196,7 @@ class Caller:
         except ClientError as error:
             # MinIO closes the connection after some refusals, without saying so.
             self.s3.close()
-            return error.response["ResponseMetadata"]["HTTPStatusCode"] == 404
+            return error.response["ResponseMetadata"]["HTTPStatusCode"] in (404, 409)
         if "Body" in response:
             response["Body"].read()
         return not response.get("Errors")
