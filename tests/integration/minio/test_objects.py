@@ -61,7 +61,7 @@ def test_versions_keep_ids_dates_order_tags_and_encryption(move, monkeypatch):
     assert move.new.head_object(**move.at("copy"))["LastModified"].year > 2020
 
 
-def test_locks_hold_before_and_after_their_versions_arrive(move):
+def test_object_locks_apply_before_and_after_versions_are_copied(move):
     move.mc(f"mb --with-lock {move.path}")
     move.put("free")
     kept = move.put("kept", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=LATER)
@@ -85,7 +85,7 @@ def test_locks_hold_before_and_after_their_versions_arrive(move):
     assert move.new.head_object(**move.at("new"))["ObjectLockMode"] == "GOVERNANCE"
 
 
-def test_history_arrives_below_what_clients_have_written_here(move):
+def test_imported_versions_are_ordered_below_local_writes(move):
     move.mc(f"mb --with-versioning {move.path}")
     old = {
         key: [move.put(key, b"1"), move.put(key, b"2")] for key in ("put", "gone", "undone", "tag")
@@ -113,7 +113,7 @@ def test_history_arrives_below_what_clients_have_written_here(move):
         move.read("gone")
 
 
-def test_changes_in_minio_show_at_once_and_never_replace_changes_here(move):
+def test_minio_changes_appear_immediately_but_never_replace_local_changes(move):
     move.mc(f"mb {move.path}")
     for key in ("changed", "deleted", "ours", "ours deleted", "z deleted"):
         move.put(key)
@@ -135,7 +135,7 @@ def test_changes_in_minio_show_at_once_and_never_replace_changes_here(move):
     assert move.copy().state == "done"
 
 
-def test_reads_get_the_copy_while_minio_is_down(move):
+def test_copied_objects_are_readable_while_minio_is_down(move):
     move.mc(f"mb {move.path}")
     move.put("copied")
     move.start()
@@ -157,7 +157,7 @@ def test_clients_cannot_replicate_to_minio_with_its_root_key(move):
         move.new.put_bucket_replication(Bucket=move.bucket, ReplicationConfiguration=wanted)
 
 
-def test_copies_stay_if_minio_only_stops_listing_them(move):
+def test_copies_are_kept_if_minio_only_stops_listing_them(move):
     move.mc(f"mb --with-versioning {move.path}")
     written = [move.put("a/b"), move.put("a/b")]
     move.start()
@@ -193,7 +193,7 @@ def test_keys_that_minio_hides_behind_an_object_are_copied(move, parent):
     assert copied == visible
 
 
-def test_an_import_stays_below_100_percent_if_hidden_keys_cannot_be_searched(move, monkeypatch):
+def test_import_stays_below_100_percent_if_hidden_key_search_fails(move, monkeypatch):
     move.mc(f"mb {move.path}")
     move.put("a/b")
     move.put("a")
@@ -216,7 +216,7 @@ def test_copies_stay_if_minio_is_emptied_too_early(move):
     assert move.read("only") == b"old"
 
 
-def test_lifecycle_rules_wait_for_the_end_and_count_from_the_old_dates(move):
+def test_lifecycle_waits_for_import_and_uses_original_dates(move):
     def expire():
         Walk(now=clock.utcnow(), day_seconds=86_400, start=Position()).run(is_acting=True)
         return [row["Key"] for row in move.new.list_objects_v2(Bucket=move.bucket)["Contents"]]
@@ -233,7 +233,7 @@ def test_lifecycle_rules_wait_for_the_end_and_count_from_the_old_dates(move):
     assert expire() == ["young"]
 
 
-def test_a_listing_shows_metadata_only_to_those_who_may_read_it(move):
+def test_listing_shows_metadata_only_with_read_permission(move):
     move.mc(f"mb {move.path}")
     for key in ("public", "secret"):
         move.put(key, Metadata={"note": f"of {key}"}, Tagging="a=b")

@@ -1,4 +1,4 @@
-"""The dry run, settings of buckets, repeated imports, and the ways to start one."""
+"""The dry run, bucket settings, repeated imports, and the ways to start an import."""
 
 import base64
 import re
@@ -39,7 +39,7 @@ def _bucket(move):
     move.mc(f"mb {move.path}")
 
 
-def test_a_dry_run_changes_nothing_and_says_what_the_import_does(move):
+def test_dry_run_changes_nothing_and_reports_import_plan(move):
     for line in (
         "version enable {} --excluded-prefixes tmp/",
         "anonymous set download {}/public",
@@ -80,7 +80,7 @@ def test_a_dry_run_changes_nothing_and_says_what_the_import_does(move):
     assert str(2**30) in selectors.get_bucket(move.bucket).quota
 
 
-def test_a_new_target_gets_minios_address_format_and_token(move):
+def test_new_target_gets_minios_address_format_and_token(move):
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --event put,ilm,replica")
 
     plan = move.start(is_dry_run=True)
@@ -99,7 +99,7 @@ def test_a_new_target_gets_minios_address_format_and_token(move):
 
 
 @pytest.mark.parametrize(("host", "gets_token"), [("127.0.0.1", True), ("127.0.0.2", False)])
-def test_an_unused_target_is_switched_to_minios_format(move, host, gets_token):
+def test_unused_target_is_switched_to_minios_format(move, host, gets_token):
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook")
     target = {"endpoint": f"http://{host}:9", "accounts": ["*"], "is_enabled": False}
     targets.save("hook", target, author="")
@@ -113,7 +113,7 @@ def test_an_unused_target_is_switched_to_minios_format(move, host, gets_token):
     assert targets.get("hook").message_format == "s3"
 
 
-def test_notification_rules_come_once_their_target_exists_and_skip_old_objects(move, monkeypatch):
+def test_notification_rules_wait_for_target_and_skip_old_objects(move, monkeypatch):
     move.put("old.jpg")
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --suffix .jpg")
     name = f"setting {move.bucket}: notification"
@@ -135,7 +135,7 @@ def test_notification_rules_come_once_their_target_exists_and_skip_old_objects(m
     assert keys == ["new.jpg"]
 
 
-def test_a_transition_stays_if_a_storage_class_has_the_name_of_its_tier():
+def test_transition_is_imported_if_storage_class_matches_tier_name():
     document = (
         b"<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Prefix>logs/</Prefix>"
         b"<Expiration><Days>9</Days></Expiration><Transition><Days>1</Days>"
@@ -148,7 +148,7 @@ def test_a_transition_stays_if_a_storage_class_has_the_name_of_its_tier():
         assert ("COLD" in made) == (not notes) == bool(classes)
 
 
-def test_a_second_import_undoes_nothing_that_was_changed_here(move):
+def test_second_import_keeps_local_changes(move):
     move.mc(f"anonymous set public {move.path}")
     move.start()
     move.finish()
@@ -166,7 +166,7 @@ def test_a_second_import_undoes_nothing_that_was_changed_here(move):
     )
 
 
-def test_names_that_are_taken_here_give_nobody_their_rights(move):
+def test_name_collisions_do_not_grant_existing_permissions(move):
     client_of_views().create_bucket(Bucket=move.bucket)
     policies.put_policy("readonly", EVERYTHING)
     users.create_user(user_id="bob")
@@ -202,7 +202,7 @@ def test_wrong_input_is_refused_before_anything_changes(move, settings):
     assert RegisterRevision.objects.count() == changes
 
 
-def test_the_admin_leads_from_the_dry_run_to_the_end(move, admin_client):
+def test_admin_runs_import_from_dry_run_to_completion(move, admin_client):
     order = move.order()
     secrets = {name: BytesIO(order.pop(name)) for name in ("bucket_export", "iam_export")}
     secrets["secret_key"] = order.pop("secret_key")
@@ -237,7 +237,7 @@ def test_only_admins_import_by_rest(move, client, admin_client):
     assert users.get_user("ann").account_id == "minio"
 
 
-def test_the_command_prints_each_item_with_its_notes(move, minio, tmp_path):
+def test_command_prints_each_item_with_its_notes(move, minio, tmp_path):
     (tmp_path / "secret").write_text(SECRET_KEY)
     words = [minio.url, "--access-key", "minio-root", "--secret-key-file", tmp_path / "secret"]
     said = StringIO()

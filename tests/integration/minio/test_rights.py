@@ -241,7 +241,7 @@ def set_up_identities(minio):
 
 
 @pytest.mark.long
-def test_every_decision_is_as_in_minio_or_the_dry_run_names_the_difference(move, minio):
+def test_access_decisions_match_minio_or_dry_run_reports_difference(move, minio):
     move.bucket, move.path = "data", "old/data"
     move.mc("mb --with-versioning old/data")
     move.put("other")

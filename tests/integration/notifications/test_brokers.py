@@ -44,7 +44,7 @@ def sizes(bodies):
     return [json.loads(body)["Records"][0]["s3"]["object"]["size"] for body in bodies]
 
 
-def test_redis(attempt, tls, request, monkeypatch):
+def test_events_are_delivered_to_redis_stream(attempt, tls, request, monkeypatch):
     server, port = RedisServer(), free_port()
     files = ["--tls-cert-file", tls.cert, "--tls-key-file", tls.key, "--tls-auth-clients", "no"]
     server.start("--requirepass", "right", "--tls-port", str(port), *files)
@@ -58,7 +58,7 @@ def test_redis(attempt, tls, request, monkeypatch):
         assert sizes(fields[b"event"] for _, fields in client.xrange("events")) == [0, 1, 2]
 
 
-def test_redis_gets_minios_hash_and_list(s3, attempt, request):
+def test_minio_formats_write_redis_hash_and_list(s3, attempt, request):
     server = RedisServer()
     server.start()
     request.addfinalizer(server.stop)
@@ -76,7 +76,7 @@ def test_redis_gets_minios_hash_and_list(s3, attempt, request):
 
 
 @pytest.mark.parametrize("scheme", ["nats", "tls"])
-def test_nats(attempt, tls, request, monkeypatch, scheme):
+def test_events_are_delivered_to_nats(attempt, tls, request, monkeypatch, scheme):
     server = NatsServer()
     files = ["--tls", "--tlscert", tls.cert, "--tlskey", tls.key] if scheme == "tls" else []
     server.start("--user", "app", "--pass", "right", *files)
@@ -97,7 +97,7 @@ def test_nats(attempt, tls, request, monkeypatch, scheme):
     assert sizes(message.data for message in stored) == [0, 1, 2]
 
 
-def test_rabbitmq(s3, attempt, tls, request, monkeypatch):
+def test_events_are_delivered_to_rabbitmq(s3, attempt, tls, request, monkeypatch):
     server = RabbitServer()
     server.start(tls)
     request.addfinalizer(server.stop)

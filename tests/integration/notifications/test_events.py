@@ -31,7 +31,7 @@ def delivered_keys(hook):
     return [record["s3"]["object"]["key"] for record in hook.records]
 
 
-def test_a_webhook_gets_a_test_and_then_signed_records(s3, hook):
+def test_webhook_receives_test_event_then_signed_records(s3, hook):
     subscribe(s3, rule() | {"Id": "all"})
     answer = s3.put_object(Bucket="photos", Key="a b/ü+.jpg", Body=b"hello")
     assert delivered_keys(hook) == ["a+b/%C3%BC%2B.jpg"]
@@ -98,7 +98,7 @@ def test_filters_select_keys_until_the_rules_are_removed(s3, hook):
     assert sorted(delivered_keys(hook)) == ["a%26.jpg", "b+c"]
 
 
-def test_wrong_rules_are_refused(s3, hook):
+def test_invalid_notification_rules_are_refused(s3, hook):
     hook.status = 500
     for problem, rules in {
         "one of the events": [rule("hook", "s3:ObjectCreated:Nothing")],
@@ -116,7 +116,7 @@ def test_wrong_rules_are_refused(s3, hook):
     assert "QueueConfigurations" not in s3.get_bucket_notification_configuration(Bucket="photos")
 
 
-def test_an_account_uses_a_target_only_while_it_has_it(hook):
+def test_account_can_use_target_only_while_authorized(hook):
     users.create_user(user_id="shop")
     key, secret = access_keys.create_access_key(owner="shop")
     shop = client_with(key.access_key_id, secret)
@@ -133,14 +133,14 @@ def test_an_account_uses_a_target_only_while_it_has_it(hook):
     assert delivered_keys(hook) == ["given"]
 
 
-def test_a_deleted_account_loses_its_targets(hook):
+def test_deleted_account_loses_its_targets(hook):
     account = users.create_user(user_id="shop")
     targets.save("hook", {"accounts": ["shop", "root"]}, author="")
     users.delete_user(account)
     assert targets.get("hook").accounts == ["root"]
 
 
-def test_a_dead_target_is_visible_and_its_queue_is_bounded(one_shard, s3, hook):
+def test_failing_target_is_reported_and_its_queue_is_bounded(one_shard, s3, hook):
     hook.status = 503
     targets.save("hook", {"queue_limit": 3}, author="")
     subscribe(s3, rule(), SkipDestinationValidation=True)
@@ -159,7 +159,7 @@ def test_a_dead_target_is_visible_and_its_queue_is_bounded(one_shard, s3, hook):
 
 
 @pytest.mark.parametrize(("days", "keys"), [(6, ["a"]), (8, [])])
-def test_events_wait_for_a_week(s3, hook, monkeypatch, days, keys):
+def test_queued_events_expire_after_one_week(s3, hook, monkeypatch, days, keys):
     targets.save("hook", {"is_enabled": False}, author="")
     subscribe(s3, rule())
     put(s3, "a")
@@ -171,7 +171,7 @@ def test_events_wait_for_a_week(s3, hook, monkeypatch, days, keys):
     assert delivered_keys(hook) == keys
 
 
-def test_a_new_target_gets_nothing_of_an_earlier_one_of_its_name(s3, hook):
+def test_recreated_target_gets_no_events_of_deleted_one(s3, hook):
     subscribe(s3, rule())
     put(s3, "sent")
     take_turn("hook")

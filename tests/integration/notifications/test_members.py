@@ -81,7 +81,7 @@ def test_writes_made_before_their_rule_arrived_are_sent_once(s3, hook, monkeypat
     assert status.of_all()[0].recovered == 4
 
 
-def test_replaced_rule_counts_for_the_time_in_which_it_held(s3, hook):
+def test_replaced_rule_applies_to_writes_made_while_it_was_active(s3, hook):
     saved = stamp_of_member()
     s3.put_object(Bucket="photos", Key="k")
     s3.copy_object(Bucket="photos", Key="copy", CopySource="photos/k")
@@ -103,7 +103,7 @@ def test_writes_made_before_their_target_arrived_are_sent(s3, hook):
     assert delivered_keys(hook) == ["a"]
 
 
-def test_writes_that_left_the_log_are_counted_as_dropped(s3, hook, monkeypatch):
+def test_writes_trimmed_from_log_are_counted_as_dropped(s3, hook, monkeypatch):
     monkeypatch.setattr(recovery, "TRIM_CHECK_SECONDS", -1)
     saved = stamp_of_member()
     put(s3, "a", "b")
@@ -114,7 +114,7 @@ def test_writes_that_left_the_log_are_counted_as_dropped(s3, hook, monkeypatch):
     assert status.of_all()[0].dropped == 2
 
 
-def test_copy_from_another_region_passes_amazons_parser(s3, hook):
+def test_replicated_write_event_passes_amazons_parser(s3, hook):
     put(s3, "k")
     subscribe(s3, rule())
     (row,) = event_log.read_rows([ReplicationEventRecord.objects.get(key="k").pk])
@@ -219,7 +219,7 @@ def test_target_and_rules_are_acknowledged_after_the_member_has_them(hook, add_m
     assert confirmed[-1] == EventKind.PUT_BUCKET_SETTING
 
 
-def test_long_queue_of_old_events_waits_once():
+def test_event_backlog_waits_for_members_only_once():
     hold = Hold()
     for now, is_any_missing in ((1000, True), (1010, False), (1030, True)):
         hold.update(now, is_any_missing=is_any_missing, is_whole_queue=False)

@@ -132,7 +132,7 @@ def test_configuration_file_sets_format_and_token(hook):
     assert config.plan({"notification_targets": {"web": fields}}).changes == ()
 
 
-def test_wrong_format_or_token_is_refused(hook, monkeypatch):
+def test_invalid_format_or_token_is_refused(hook, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda name: ["old"] * (name == targets.FORMATS))
     for problem, fields in [
         ("one of the formats", {"message_format": "kafka"}),

@@ -15,7 +15,7 @@ API = "/api/notification-targets/"
 JSON = "application/json"
 
 
-def test_an_admin_adds_a_target_and_a_rule(hook, admin_client):
+def test_admin_adds_a_target_and_a_rule(hook, admin_client):
     form = {"name": "second", "endpoint": hook.url, "secret": "only the receiver knows"}
     form |= {"accounts": "*", "retention_days": 3, "queue_limit": 100, "is_enabled": "on"}
     assert admin_client.post("/admin/notifications/target/", form).status_code == 302
@@ -33,7 +33,7 @@ def test_an_admin_adds_a_target_and_a_rule(hook, admin_client):
     assert admin_client.get(f"{API}second/").status_code == 404
 
 
-def test_an_operator_only_looks(hook, client):
+def test_operator_has_read_only_access_to_targets(hook, client):
     person = get_user_model().objects.create_user("operator", is_staff=True)
     people.set_role(person, "operator")
     client.force_login(person)
@@ -43,7 +43,7 @@ def test_an_operator_only_looks(hook, client):
         assert client.post(path).status_code == 403
 
 
-def test_wrong_targets_are_refused(hook, admin_client):
+def test_invalid_targets_are_refused(hook, admin_client):
     for problem, fields in {
         "begins with": {"endpoint": "ftp://127.0.0.1"},
         "password out": {"endpoint": "redis://:p@127.0.0.1:9"},
@@ -60,7 +60,7 @@ def test_wrong_targets_are_refused(hook, admin_client):
 
 
 @pytest.mark.parametrize("start", ["http://", "nats://", "amqp://u@", "redis://"])
-def test_loopback_needs_the_consent_of_the_node(hook, settings, start):
+def test_loopback_target_requires_local_targets_setting(hook, settings, start):
     settings.RS3GW_LOCAL_TARGETS = []
     fields = {"endpoint": f"{start}127.0.0.1:{hook.server_port}", "secret": "s" * 16}
     targets.save("local", fields | {"topic": "" if "http" in start else "s3"}, author="")
@@ -68,7 +68,7 @@ def test_loopback_needs_the_consent_of_the_node(hook, settings, start):
         targets.test(targets.get("local"))
 
 
-def test_the_configuration_file_creates_and_prunes_targets(hook):
+def test_configuration_file_creates_and_prunes_targets(hook):
     wanted = {
         "bus": {"endpoint": "nats://127.0.0.1:9", "topic": "s3"},
         "web": {"endpoint": hook.url},
@@ -82,7 +82,7 @@ def test_the_configuration_file_creates_and_prunes_targets(hook):
     assert config.plan(config.export()).changes == ()
 
 
-def test_a_target_is_pruned_together_with_its_bucket(s3, hook):
+def test_target_is_pruned_together_with_its_bucket(s3, hook):
     subscribe(s3, rule())
     plan = config.plan({"buckets": {}, "notification_targets": {}}, is_pruning=True)
     config.apply(plan, secret_of=str, author="")

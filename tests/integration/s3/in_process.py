@@ -1,4 +1,4 @@
-"""boto3 against the views of this very process: what it sends never leaves it."""
+"""A boto3 client that calls this process's views directly, without a network."""
 
 import io
 from urllib.parse import urlsplit

@@ -1,4 +1,4 @@
-"""Requests signed by hand and sent byte for byte: what no client would send can be sent."""
+"""Hand-signed requests sent byte for byte, including ones that no client would send."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-"""Who may do what: accounts, users, anonymous requests, policies and access lists."""
+"""Authorization: accounts, users, anonymous requests, policies and ACLs."""
 
 import json
 import os
@@ -77,7 +77,7 @@ def allow(bucket, action, principal="*", **more):
     return {"Version": "2012-10-17", "Statement": [statement]}
 
 
-def test_another_account_has_buckets_of_its_own(s3, other, bucket):
+def test_accounts_see_only_their_own_buckets(s3, other, bucket):
     other.create_bucket(Bucket="others-own")
     assert [b["Name"] for b in other.list_buckets()["Buckets"]] == ["others-own"]
     assert other.list_buckets()["Owner"] == {"ID": "other", "DisplayName": "Other"}
@@ -87,7 +87,7 @@ def test_another_account_has_buckets_of_its_own(s3, other, bucket):
     other.delete_bucket(Bucket="others-own")
 
 
-def test_anonymous_requests_are_refused_until_a_list_allows_them(node, s3, bucket):
+def test_anonymous_requests_are_denied_until_acl_allows_them(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text")
     assert anonymous(node, f"{bucket}/k")[0] == 403
     s3.put_object_acl(Bucket=bucket, Key="k", ACL="public-read")
@@ -99,14 +99,14 @@ def test_anonymous_requests_are_refused_until_a_list_allows_them(node, s3, bucke
     assert s3.get_object(Bucket=bucket, Key="new")["Body"].read() == b"by nobody"
 
 
-def test_public_lists_can_be_ignored(node, s3, bucket):
+def test_ignore_public_acls_denies_anonymous_read(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text", ACL="public-read")
     block = {"IgnorePublicAcls": True}
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=block)
     assert anonymous(node, f"{bucket}/k")[0] == 403
 
 
-def test_a_policy_opens_a_bucket_to_another_account(s3, other, bucket):
+def test_bucket_policy_grants_cross_account_access(s3, other, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text")
     policy = allow(bucket, "s3:GetObject", {"AWS": "arn:aws:iam::other:root"})
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
@@ -119,7 +119,7 @@ def test_a_policy_opens_a_bucket_to_another_account(s3, other, bucket):
     assert code_of(other.get_object, Bucket=bucket, Key="none") == "NoSuchKey"
 
 
-def test_an_explicit_deny_wins_over_the_owner(s3, bucket):
+def test_explicit_deny_applies_to_bucket_owner(s3, bucket):
     s3.put_object(Bucket=bucket, Key="kept", Body=b"")
     policy = allow(bucket, "s3:DeleteObject", Effect="Deny")
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
@@ -130,7 +130,7 @@ def test_an_explicit_deny_wins_over_the_owner(s3, bucket):
     s3.delete_bucket_policy(Bucket=bucket)
 
 
-def test_conditions_see_the_tags_of_an_object(node, s3, bucket):
+def test_policy_conditions_match_object_tags(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="public", Body=b"p", Tagging="security=public")
     s3.put_object(Bucket=bucket, Key="private", Body=b"p", Tagging="security=private")
     condition = {"StringEquals": {"s3:ExistingObjectTag/security": "public"}}
@@ -140,7 +140,7 @@ def test_conditions_see_the_tags_of_an_object(node, s3, bucket):
     assert anonymous(node, f"{bucket}/private")[0] == 403
 
 
-def test_conditions_see_the_address_and_the_prefix(node, s3, bucket):
+def test_policy_conditions_match_source_ip_and_prefix(node, s3, bucket):
     condition = {
         "IpAddress": {"aws:SourceIp": "127.0.0.0/8"},
         "StringLike": {"s3:prefix": "open/*"},
@@ -151,7 +151,7 @@ def test_conditions_see_the_address_and_the_prefix(node, s3, bucket):
     assert anonymous(node, f"{bucket}?prefix=closed/x")[0] == 403
 
 
-def test_a_user_may_do_what_a_policy_says(s3, member, bucket):
+def test_user_has_access_only_through_policy(s3, member, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text")
     assert code_of(member.get_object, Bucket=bucket, Key="k") == "AccessDenied"
     assert code_of(member.list_buckets) == "AccessDenied"
@@ -163,7 +163,7 @@ def test_a_user_may_do_what_a_policy_says(s3, member, bucket):
     assert {entry["Owner"]["ID"] for entry in listed} == {"root"}
 
 
-def test_an_object_belongs_to_the_account_that_wrote_it(s3, other, bucket):
+def test_object_is_owned_by_uploading_account(s3, other, bucket):
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     other.put_object(Bucket=bucket, Key="k", Body=b"theirs")
     assert code_of(s3.get_object, Bucket=bucket, Key="k") == "AccessDenied"
@@ -171,7 +171,7 @@ def test_an_object_belongs_to_the_account_that_wrote_it(s3, other, bucket):
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"ours"
 
 
-def test_a_copy_needs_the_right_to_read_its_source(s3, other, bucket):
+def test_copy_requires_read_permission_on_source(s3, other, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text")
     other.create_bucket(Bucket="copies")
     source = {"Bucket": bucket, "Key": "k"}
@@ -182,12 +182,12 @@ def test_a_copy_needs_the_right_to_read_its_source(s3, other, bucket):
     other.delete_bucket(Bucket="copies")
 
 
-def test_the_expected_owner_must_be_the_owner(s3, bucket):
+def test_wrong_expected_bucket_owner_is_denied(s3, bucket):
     assert code_of(s3.list_objects_v2, Bucket=bucket, ExpectedBucketOwner="who") == "AccessDenied"
     s3.list_objects_v2(Bucket=bucket, ExpectedBucketOwner="root")
 
 
-def test_grants_name_accounts_by_id_and_by_address(s3, other, bucket):
+def test_acl_grants_accept_account_id_and_email(s3, other, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text", GrantRead="emailaddress=other@example.com")
     assert other.get_object(Bucket=bucket, Key="k")["Body"].read() == b"text"
     grants = s3.get_object_acl(Bucket=bucket, Key="k")["Grants"]
@@ -197,7 +197,7 @@ def test_grants_name_accounts_by_id_and_by_address(s3, other, bucket):
     )
 
 
-def test_whoever_may_list_some_keys_is_told_which_of_them_are_missing(s3, other, bucket):
+def test_missing_key_returns_404_only_under_listable_prefix(s3, other, bucket):
     condition = {"StringLike": {"s3:prefix": "open/*"}}
     policy = allow(bucket, "s3:ListBucket", Condition=condition)
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
@@ -207,7 +207,7 @@ def test_whoever_may_list_some_keys_is_told_which_of_them_are_missing(s3, other,
     assert code_of(other.head_object, Bucket=bucket, Key="open/k") == "403"
 
 
-def test_a_right_to_put_is_a_right_to_hand_over_to_the_owner_and_no_more(s3, other, bucket):
+def test_put_permission_allows_only_acl_grant_to_bucket_owner(s3, other, bucket):
     full_control = {"GrantFullControl": "id=root"}
     condition = {"StringEquals": {"s3:x-amz-grant-full-control": "id=root"}}
     policy = allow(bucket, "s3:PutObject", Condition=condition)
@@ -221,7 +221,7 @@ def test_a_right_to_put_is_a_right_to_hand_over_to_the_owner_and_no_more(s3, oth
         assert code_of(other.put_object, Bucket=bucket, Key="new", **more) == "AccessDenied"
 
 
-def test_a_list_that_lets_write_lets_say_all_about_the_new_object(s3, other, bucket):
+def test_write_acl_allows_put_with_acl_and_tags(s3, other, bucket):
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     other.put_object(Bucket=bucket, Key="k", Body=b"", ACL="public-read", Tagging="a=b")
     assert other.get_object_tagging(Bucket=bucket, Key="k")["TagSet"]
@@ -231,7 +231,7 @@ def test_a_list_that_lets_write_lets_say_all_about_the_new_object(s3, other, buc
     assert refused == "AccessDenied"
 
 
-def test_a_list_that_is_missing_or_given_twice_is_refused(s3, bucket):
+def test_missing_or_duplicate_acl_is_refused(s3, bucket):
     assert code_of(s3.put_bucket_acl, Bucket=bucket) == "MissingSecurityHeader"
     both = {"ACL": "private", "AccessControlPolicy": s3.get_bucket_acl(Bucket=bucket)}
     both["AccessControlPolicy"].pop("ResponseMetadata")

@@ -1,4 +1,4 @@
-"""Archives that are taken apart when they arrive, as minio-py and mc send many small files."""
+"""Archives that are extracted on upload, which is how minio-py and mc send many small files."""
 
 import io
 import tarfile
@@ -39,13 +39,13 @@ def refusal(call, *arguments, **named):
 
 
 @pytest.mark.parametrize("mode", ["w", "w:gz", "w:bz2", "w:xz"])
-def test_the_files_of_an_archive_become_objects(s3, bucket, mode):
+def test_archive_files_are_extracted_to_objects(s3, bucket, mode):
     answer = put(s3, bucket, packed(mode=mode))
     assert answer["ETag"]
     assert stored(s3, bucket) == FILES
 
 
-def test_each_object_has_what_was_said_of_all(s3, bucket):
+def test_archive_headers_apply_to_every_extracted_object(s3, bucket):
     metadata = EXTRACT | {"team": "sea", "minio-snowball-prefix": "in/"}
     put(s3, bucket, packed(), metadata, Tagging="a=b", ServerSideEncryption="AES256")
     found = s3.head_object(Bucket=bucket, Key="in/a/1.txt")
@@ -91,12 +91,12 @@ def truncated():
         (packed({f"{number}": b"" for number in range(10_001)}), "EntityTooLarge"),
     ],
 )
-def test_an_archive_that_cannot_be_stored_whole_stores_nothing(s3, bucket, body, code):
+def test_invalid_archive_stores_no_objects(s3, bucket, body, code):
     assert refusal(put, s3, bucket, body) == code
     assert stored(s3, bucket) == {}
 
 
-def test_what_does_not_go_with_an_archive_is_refused(s3, bucket):
+def test_unsupported_archive_options_return_not_implemented(s3, bucket):
     names = {"Bucket": bucket, "Key": "snowball.tar", "Metadata": EXTRACT}
     assert refusal(s3.create_multipart_upload, **names) == "NotImplemented"
     assert refusal(put, s3, bucket, packed(), IfNoneMatch="*") == "NotImplemented"
@@ -105,8 +105,8 @@ def test_what_does_not_go_with_an_archive_is_refused(s3, bucket):
     assert stored(s3, bucket) == {}
 
 
-def test_a_writer_of_some_keys_stores_no_others(node, s3, bucket):
-    """Whoever may only write below `a/` cannot pack other keys into an archive."""
+def test_archive_cannot_write_outside_allowed_prefix(node, s3, bucket):
+    """A caller who may only write below `a/` cannot pack other keys into an archive."""
     policy = """{"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Principal": "*", "Action": "s3:PutObject",
          "Resource": ["arn:aws:s3:::%s/a/*"]}]}"""

@@ -16,7 +16,7 @@ def photos(db):
     return bucket_writes.create_bucket(name="photos")
 
 
-def test_settings_are_read_again_when_they_changed(photos):
+def test_cached_bucket_settings_are_reloaded_after_change(photos):
     assert bucket_settings.of(photos).policy is None
     bucket_writes.put_bucket_setting(bucket=photos, name="ownership", value="BucketOwnerEnforced")
     fresh = selectors.get_bucket("photos")
@@ -24,7 +24,7 @@ def test_settings_are_read_again_when_they_changed(photos):
     assert bucket_settings.of(fresh) is bucket_settings.of(fresh)
 
 
-def test_a_policy_that_cannot_be_read_denies(photos):
+def test_unparsable_bucket_policy_denies_access(photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="policy", value='{"Statement": "new"}')
     policy = bucket_settings.of(selectors.get_bucket("photos")).policy
     ask = Ask(Principal("root", "root"), "s3:GetObject", "arn:aws:s3:::photos/k", {})

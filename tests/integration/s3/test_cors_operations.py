@@ -1,4 +1,4 @@
-"""Cross-origin settings of a bucket, on the database, and what browsers are answered."""
+"""A bucket's stored CORS configuration, and the responses that browsers get."""
 
 import io
 import uuid
@@ -47,7 +47,7 @@ def code_of(call):
     return caught.value.code
 
 
-def test_a_setting_is_put_read_and_deleted(bucket):
+def test_cors_configuration_is_put_read_and_deleted(bucket):
     assert code_of(lambda: run("GET")) == "NoSuchCORSConfiguration"
     assert run("PUT", DOCUMENT).status_code == 200
     text = run("GET").content.decode()
@@ -58,7 +58,7 @@ def test_a_setting_is_put_read_and_deleted(bucket):
     assert code_of(lambda: run("GET")) == "NoSuchCORSConfiguration"
 
 
-def test_a_setting_that_is_not_allowed_changes_nothing(bucket):
+def test_invalid_cors_configuration_keeps_previous_one(bucket):
     run("PUT", DOCUMENT)
     wrong = DOCUMENT.replace(b"GET", b"PATCH")
     assert code_of(lambda: run("PUT", wrong)) == "InvalidRequest"
@@ -70,7 +70,7 @@ def ask(**headers):
     return cors.preflight(send("OPTIONS", key="cat", **{k: v for k, v in named.items() if v}))
 
 
-def test_an_allowed_question_is_answered_with_the_rule(bucket):
+def test_allowed_preflight_returns_cors_headers(bucket):
     run("PUT", DOCUMENT)
     answer = ask(access_control_request_headers="X-Amz-Date, x-other")
     assert answer.status_code == 200
@@ -94,12 +94,12 @@ def test_an_allowed_question_is_answered_with_the_rule(bucket):
         ({"origin": "http://a.example"}, "AccessForbidden"),
     ],
 )
-def test_other_questions_are_refused(bucket, headers, code):
+def test_unmatched_preflight_is_refused(bucket, headers, code):
     run("PUT", DOCUMENT)
     assert code_of(lambda: ask(**headers)) == code
 
 
-def test_a_bucket_without_rules_and_no_bucket_refuse(bucket):
+def test_preflight_without_cors_rules_or_bucket_is_forbidden(bucket):
     assert code_of(ask) == "AccessForbidden"
     request = send("OPTIONS", bucket="other", origin=ORIGIN, access_control_request_method="GET")
     assert code_of(lambda: cors.preflight(request)) == "AccessForbidden"
@@ -112,7 +112,7 @@ def decorated(method, **headers):
     return response.headers.get("Access-Control-Allow-Origin")
 
 
-def test_answers_to_a_page_carry_the_rule_even_errors(bucket):
+def test_responses_including_errors_carry_cors_headers(bucket):
     run("PUT", DOCUMENT)
     assert decorated("GET", origin=ORIGIN) == ORIGIN
     assert decorated("GET") is None
@@ -121,7 +121,7 @@ def test_answers_to_a_page_carry_the_rule_even_errors(bucket):
     assert decorated("GET", origin="http://a.example") is None
 
 
-def test_an_origin_is_returned_in_the_bytes_it_came_in(bucket):
+def test_non_ascii_origin_is_echoed_unchanged(bucket):
     run("PUT", DOCUMENT)
     origin = "https://é.example".encode().decode("latin-1")
     assert decorated("GET", origin=origin) == origin

@@ -37,7 +37,7 @@ def left(s3):
     return "".join(one["Key"] for one in s3.list_objects_v2(Bucket="many").get("Contents", []))
 
 
-def test_a_refused_key_stops_no_other_and_leaves_no_gap_in_the_log(s3):
+def test_failed_key_does_not_stop_batch_or_leave_log_gap(s3):
     found = results(s3, "a", {"Key": "b", "ETag": "other"}, "c", "d", "d", "x")
     assert found == ("acddx", {"b": "PreconditionFailed"})
     assert left(s3) == "be"
@@ -55,13 +55,13 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     assert left(s3) == "de"
 
 
-def test_keys_that_are_not_reached_in_time_are_refused_and_kept(s3, monkeypatch):
+def test_keys_left_at_timeout_return_slow_down_and_are_kept(s3, monkeypatch):
     monkeypatch.setattr(delete, "RUN_SECONDS_MAX", 0)
     assert results(s3, *"abcde") == ("abc", dict.fromkeys("de", "SlowDown"))
     assert left(s3) == "de"
 
 
-def test_a_request_that_gets_no_turn_is_refused_and_deletes_nothing(s3, monkeypatch):
+def test_request_timing_out_in_queue_deletes_nothing(s3, monkeypatch):
     run, waiting = object_writes.delete_objects, ["c", "b"]
 
     def start_another(bucket, deletes):

@@ -39,7 +39,7 @@ def policy(principal, effect="Allow"):
         (policy("*"), False),
     ],
 )
-def test_an_id_is_not_reused_while_a_bucket_allows_the_deleted_account(alice, setting, is_refused):
+def test_account_id_is_not_reused_while_bucket_grants_it_access(alice, setting, is_refused):
     bucket, (name, text) = bucket_writes.create_bucket(name="payroll"), setting
     bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text)
     users.delete_user(alice)
@@ -50,7 +50,7 @@ def test_an_id_is_not_reused_while_a_bucket_allows_the_deleted_account(alice, se
     assert users.create_user(user_id="alice").is_account()
 
 
-def test_an_account_that_a_paired_region_deletes_loses_its_notification_targets(alice):
+def test_account_deleted_by_paired_region_loses_notification_targets(alice):
     targets.save("hook", {"endpoint": "http://127.0.0.1:9/", "accounts": ["alice"]}, author="")
     remove_deleted_accounts()
     assert targets.of_account("alice")

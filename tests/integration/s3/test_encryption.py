@@ -43,7 +43,7 @@ def on_disk(node, needle):
 
 
 @pytest.mark.parametrize("size", [0, 100, 200_000])
-def test_what_the_server_encrypts_is_not_on_disk(node, s3, bucket, size):
+def test_sse_s3_stores_no_plaintext_on_disk(node, s3, bucket, size):
     body = hashlib.shake_128(f"{bucket} {size}".encode()).digest(size)
     answer = s3.put_object(Bucket=bucket, Key="k", Body=body, ServerSideEncryption="AES256")
     assert answer["ServerSideEncryption"] == "AES256"
@@ -58,7 +58,7 @@ def test_what_the_server_encrypts_is_not_on_disk(node, s3, bucket, size):
         assert on_disk(node, body[:40])
 
 
-def test_ranges_of_an_encrypted_object(s3, bucket):
+def test_range_reads_of_encrypted_object_return_plaintext(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=LARGE, ServerSideEncryption="AES256")
     for first, last in ((0, 0), (65_535, 65_536), (100_000, 3_000_000), (len(LARGE) - 5, None)):
         wanted = f"bytes={first}-{'' if last is None else last}"
@@ -66,7 +66,7 @@ def test_ranges_of_an_encrypted_object(s3, bucket):
         assert found == LARGE[first : None if last is None else last + 1]
 
 
-def test_the_default_of_the_bucket_encrypts(node, s3, bucket):
+def test_bucket_default_encryption_applies_to_put(node, s3, bucket):
     assert code_of(s3.get_bucket_encryption, Bucket=bucket) == (
         "ServerSideEncryptionConfigurationNotFoundError"
     )
@@ -84,12 +84,12 @@ def test_the_default_of_the_bucket_encrypts(node, s3, bucket):
     assert "ServerSideEncryption" not in s3.put_object(Bucket=bucket, Key="k2", Body=b"")
 
 
-def test_a_key_service_is_refused(s3, bucket):
+def test_sse_kms_returns_not_implemented(s3, bucket):
     code = code_of(s3.put_object, Bucket=bucket, Key="k", ServerSideEncryption="aws:kms")
     assert code == "NotImplemented"
 
 
-def test_an_object_of_the_clients_key_needs_that_key(s3, bucket):
+def test_sse_c_object_requires_its_customer_key(s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     answer = s3.put_object(**named, Body=LARGE, **CUSTOMER)
     assert answer["SSECustomerAlgorithm"] == "AES256"
@@ -105,7 +105,7 @@ def test_an_object_of_the_clients_key_needs_that_key(s3, bucket):
     assert code_of(s3.head_object, **named, **OTHER) == "400"
 
 
-def test_a_key_for_what_is_not_encrypted_is_refused(s3, bucket):
+def test_customer_key_for_unencrypted_object_is_refused(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     assert code_of(s3.get_object, Bucket=bucket, Key="k", **CUSTOMER) == "InvalidRequest"
 
@@ -126,14 +126,14 @@ def test_a_key_for_what_is_not_encrypted_is_refused(s3, bucket):
         {"ServerSideEncryption": "AES256", "SSEKMSKeyId": "key"},
     ],
 )
-def test_a_key_that_cannot_be_stores_nothing(s3, bucket, wrong):
+def test_invalid_customer_key_stores_nothing(s3, bucket, wrong):
     code = code_of(s3.put_object, Bucket=bucket, Key="k", Body=b"x", **wrong)
     assert code in {"InvalidArgument", "InvalidEncryptionAlgorithmError"}
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
 @pytest.mark.parametrize("how", [{"ServerSideEncryption": "AES256"}, CUSTOMER], ids=["s3", "c"])
-def test_parts_are_encrypted(node, s3, bucket, how):
+def test_multipart_upload_parts_are_encrypted(node, s3, bucket, how):
     named = {"Bucket": bucket, "Key": "k"}
     upload = s3.create_multipart_upload(**named, **how)["UploadId"]
     per_part = how if how is CUSTOMER else {}
@@ -151,7 +151,7 @@ def test_parts_are_encrypted(node, s3, bucket, how):
         assert code == "InvalidRequest"
 
 
-def test_a_part_must_bring_the_key_that_its_upload_began_with(s3, bucket):
+def test_upload_part_requires_customer_key_of_upload(s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     upload = s3.create_multipart_upload(**named, **CUSTOMER)["UploadId"]
     part = {**named, "UploadId": upload, "PartNumber": 1, "Body": SMALL}
@@ -162,7 +162,7 @@ def test_a_part_must_bring_the_key_that_its_upload_began_with(s3, bucket):
     assert "Parts" not in s3.list_parts(**named, UploadId=upload)
 
 
-def test_an_upload_with_checksums_is_completed_with_its_key_only(s3, bucket):
+def test_completing_sse_c_upload_with_checksums_requires_key(s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     begun = s3.create_multipart_upload(**named, **CUSTOMER, ChecksumAlgorithm="CRC32")
     named["UploadId"] = begun["UploadId"]
@@ -178,7 +178,7 @@ def test_an_upload_with_checksums_is_completed_with_its_key_only(s3, bucket):
     assert s3.get_object(Bucket=bucket, Key="k", **CUSTOMER)["Body"].read() == SMALL
 
 
-def test_a_key_that_an_upload_did_not_begin_with_is_refused_at_its_end(s3, bucket):
+def test_completing_unencrypted_upload_with_customer_key_is_refused(s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     named["UploadId"] = s3.create_multipart_upload(**named)["UploadId"]
     part = s3.upload_part(**named, PartNumber=1, Body=SMALL)
@@ -187,7 +187,7 @@ def test_a_key_that_an_upload_did_not_begin_with_is_refused_at_its_end(s3, bucke
     s3.complete_multipart_upload(**whole)
 
 
-def test_attributes_and_copies_need_the_right_key_and_no_other(node, s3, bucket):
+def test_get_attributes_and_copy_require_matching_customer_key(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="sealed", Body=SMALL, **CUSTOMER)
     s3.put_object(Bucket=bucket, Key="open", Body=SMALL)
     asked = {"Bucket": bucket, "ObjectAttributes": ["ObjectSize"]}
@@ -205,7 +205,7 @@ def test_attributes_and_copies_need_the_right_key_and_no_other(node, s3, bucket)
     assert code_of(s3.copy_object, **source, **SOURCE) == "InvalidRequest"
 
 
-def test_a_key_in_clear_text_is_taken_on_this_machine_only(node, s3, bucket):
+def test_customer_key_over_http_is_accepted_only_from_localhost(node, s3, bucket):
     values = zip(("algorithm", "key", "key-md5"), as_text(KEY).values(), strict=True)
     key = {f"x-amz-server-side-encryption-customer-{name}": value for name, value in values}
 
@@ -249,7 +249,7 @@ def test_parts_are_copied_from_an_encrypted_object(s3, bucket, begun, per_part):
     assert found == LARGE[10 : 5 * 2**20 + 10] + LARGE[65_535:65_538]
 
 
-def test_the_default_of_the_bucket_encrypts_uploads_and_copies(s3, bucket):
+def test_bucket_default_encryption_applies_to_multipart_and_copy(s3, bucket):
     s3.put_object(Bucket=bucket, Key="open", Body=SMALL)
     default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [default]})
@@ -280,12 +280,12 @@ def damaged(node, s3, bucket, change, size=300_000):
     return body, s3.get_object
 
 
-def test_a_file_damaged_at_its_beginning_is_an_error(node, s3, bucket):
+def test_corrupt_first_frame_returns_internal_error(node, s3, bucket):
     _, get = damaged(node, s3, bucket, lambda stored: stored[:100] + b"?" + stored[101:])
     assert code_of(get, Bucket=bucket, Key="k") == "InternalError"
 
 
-def test_a_file_damaged_further_on_ends_the_answer(node, s3, bucket):
+def test_corrupt_later_frame_aborts_response(node, s3, bucket):
     # Not so near that it is found before the answer begins.
     size = 6 * 2**20
     place = frame_span(5 * 2**20, 1, size).offset + 5
@@ -298,7 +298,7 @@ def test_a_file_damaged_further_on_ends_the_answer(node, s3, bucket):
     assert whole == body[:65_536]
 
 
-def test_copies_change_how_they_are_encrypted(s3, bucket):
+def test_copy_can_change_encryption_mode(s3, bucket):
     def copied(key, source, **more):
         s3.copy_object(Bucket=bucket, Key=key, CopySource={"Bucket": bucket, "Key": source}, **more)
 
@@ -318,7 +318,7 @@ def test_copies_change_how_they_are_encrypted(s3, bucket):
     assert code == "InvalidRequest"
 
 
-def test_a_form_can_ask_for_encryption(s3, bucket):
+def test_post_form_can_request_encryption(s3, bucket):
     import requests
 
     field = {"x-amz-server-side-encryption": "AES256"}

@@ -28,7 +28,7 @@ def code_of(call, **options):
     return caught.value.response["Error"]["Code"]
 
 
-def test_an_object_comes_back_as_it_was_stored(s3, bucket):
+def test_get_returns_stored_body_metadata_and_tags(s3, bucket):
     stored = s3.put_object(
         Bucket=bucket,
         Key="k",
@@ -48,7 +48,7 @@ def test_an_object_comes_back_as_it_was_stored(s3, bucket):
     assert {tag["Key"]: tag["Value"] for tag in tags} == {"a": "1", "b": "2"}
 
 
-def test_texts_that_no_database_holds_are_refused_or_mended(node, s3, bucket):
+def test_nul_and_non_ascii_values_are_refused_or_sanitized(node, s3, bucket):
     headers = {"expires": "\xfc", "x-amz-meta-a": "=?utf-8?q?=00b?="}
     assert send(node, Signed(f"/{bucket}/k", headers=headers).sign(), b"x").status == 200
     assert s3.head_object(Bucket=bucket, Key="k")["Metadata"] == {"a": "b"}
@@ -64,13 +64,13 @@ def test_texts_that_no_database_holds_are_refused_or_mended(node, s3, bucket):
 
 
 @pytest.mark.parametrize("size_bytes", [0, 1, 16 * 1024, 16 * 1024 + 1, len(LARGE)])
-def test_every_size_comes_back_whole(s3, bucket, size_bytes):
+def test_objects_of_every_size_round_trip(s3, bucket, size_bytes):
     s3.put_object(Bucket=bucket, Key="k", Body=LARGE[:size_bytes])
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == LARGE[:size_bytes]
 
 
 @pytest.mark.parametrize("key", HOSTILE_KEYS)
-def test_hostile_keys_are_just_keys(s3, bucket, key):
+def test_keys_with_special_characters_round_trip(s3, bucket, key):
     s3.put_object(Bucket=bucket, Key=key, Body=b"x")
     assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == b"x"
     assert [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket)["Contents"]] == [key]
@@ -78,7 +78,7 @@ def test_hostile_keys_are_just_keys(s3, bucket, key):
     assert code_of(s3.get_object, Bucket=bucket, Key=key) == "NoSuchKey"
 
 
-def test_ranges_and_conditions(s3, bucket):
+def test_range_and_conditional_requests_are_honored(s3, bucket):
     etag = s3.put_object(Bucket=bucket, Key="k", Body=LARGE)["ETag"]
     got = s3.get_object(Bucket=bucket, Key="k", Range="bytes=100000-200000")
     assert got["Body"].read() == LARGE[100000:200001]
@@ -90,7 +90,7 @@ def test_ranges_and_conditions(s3, bucket):
     assert refused == "PreconditionFailed"
 
 
-def test_multipart(s3, bucket):
+def test_multipart_upload_round_trips(s3, bucket):
     upload = s3.create_multipart_upload(Bucket=bucket, Key="m", ContentType="a/b")["UploadId"]
     assert s3.list_multipart_uploads(Bucket=bucket)["Uploads"][0]["UploadId"] == upload
     parts = []
@@ -113,7 +113,7 @@ def test_multipart(s3, bucket):
     assert again == "NoSuchUpload"
 
 
-def test_multipart_mistakes_are_named(s3, bucket):
+def test_multipart_errors_return_specific_codes(s3, bucket):
     upload = s3.create_multipart_upload(Bucket=bucket, Key="m")["UploadId"]
     here = {"Bucket": bucket, "Key": "m", "UploadId": upload}
     tags = [s3.upload_part(**here, PartNumber=n, Body=b"x")["ETag"] for n in (1, 2)]
@@ -129,7 +129,7 @@ def test_multipart_mistakes_are_named(s3, bucket):
     assert code_of(s3.abort_multipart_upload, **here) == "NoSuchUpload"
 
 
-def test_copies(s3, bucket):
+def test_copy_keeps_or_replaces_metadata(s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=LARGE, Metadata={"x": "1"})
     s3.copy_object(Bucket=bucket, Key="b", CopySource={"Bucket": bucket, "Key": "a"})
     got = s3.get_object(Bucket=bucket, Key="b")
@@ -143,7 +143,7 @@ def test_copies(s3, bucket):
 
 
 @pytest.mark.parametrize(("sent", "read"), [("a+b", "a b"), ("c%2Bd", "c+d"), ("c+d", "c+d")])
-def test_a_plus_in_a_copy_source_is_a_space_or_itself(s3, bucket, sent, read):
+def test_plus_in_copy_source_matches_space_or_literal_plus(s3, bucket, sent, read):
     for key in ("a b", "c+d"):
         s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
 
@@ -156,7 +156,7 @@ def test_a_plus_in_a_copy_source_is_a_space_or_itself(s3, bucket, sent, read):
     assert s3.get_object(Bucket=bucket, Key="copy")["Body"].read().decode() == read
 
 
-def test_deleting_many(s3, bucket):
+def test_delete_objects_reports_existing_and_missing_keys_as_deleted(s3, bucket):
     for number in range(5):
         s3.put_object(Bucket=bucket, Key=f"k{number}", Body=b"x")
     objects = [{"Key": f"k{number}"} for number in range(4)] + [{"Key": "never"}]
@@ -166,7 +166,7 @@ def test_deleting_many(s3, bucket):
 
 
 @pytest.mark.parametrize("call", ["list_objects", "list_objects_v2"])
-def test_lists_page_in_byte_order(s3, bucket, call):
+def test_listing_is_paginated_in_byte_order(s3, bucket, call):
     keys = sorted(["a", "a/1", "a/2", "b", "c/1", "é", "z"], key=str.encode)
     for key in keys:
         s3.put_object(Bucket=bucket, Key=key, Body=b"x")
@@ -181,7 +181,7 @@ def test_lists_page_in_byte_order(s3, bucket, call):
     assert groups == ["a/", "c/"]
 
 
-def test_buckets(s3, bucket):
+def test_bucket_operations_return_expected_results_and_errors(s3, bucket):
     assert bucket in [b["Name"] for b in s3.list_buckets()["Buckets"]]
     assert s3.get_bucket_location(Bucket=bucket)["LocationConstraint"] is None
     s3.head_bucket(Bucket=bucket)
@@ -192,7 +192,7 @@ def test_buckets(s3, bucket):
     assert code_of(s3.create_bucket, Bucket="admin") == "InvalidBucketName"
 
 
-def test_policy_and_tags_of_a_bucket(s3, bucket):
+def test_bucket_policy_and_tags_are_put_read_and_deleted(s3, bucket):
     assert code_of(s3.get_bucket_policy, Bucket=bucket) == "NoSuchBucketPolicy"
     statement = (
         '{"Effect":"Deny", "Principal":"*","Action":"s3:DeleteObject", '
@@ -236,7 +236,7 @@ def test_content_md5_is_verified(s3, bucket):
     assert malformed == "InvalidDigest"
 
 
-def test_presigned_urls(s3, bucket):
+def test_presigned_put_and_get_round_trip(s3, bucket):
     options = {"Bucket": bucket, "Key": "p q"}
     put = urllib.request.Request(
         s3.generate_presigned_url("put_object", Params=options), data=b"by url", method="PUT"
@@ -251,7 +251,7 @@ def test_presigned_urls(s3, bucket):
         assert answer.headers["Content-Type"] == "text/x"
 
 
-def test_what_is_not_built_answers_in_xml(s3, bucket):
+def test_unsupported_operation_returns_not_implemented(s3, bucket):
     assert code_of(s3.list_bucket_metrics_configurations, Bucket=bucket) == "NotImplemented"
 
 
@@ -264,7 +264,7 @@ def exchange(node, request):
         return answer
 
 
-def test_an_unsigned_request_is_refused_before_its_body(node, bucket):
+def test_unsigned_request_is_refused_before_100_continue(node, bucket):
     head = "Host: h\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n"
     answer = exchange(node, f"PUT /{bucket}/k HTTP/1.1\r\n{head}".encode())
     assert answer.startswith(b"HTTP/1.1 403 ")
@@ -272,14 +272,14 @@ def test_an_unsigned_request_is_refused_before_its_body(node, bucket):
     assert parse(answer.partition(b"\r\n\r\n")[2]).findtext("Code") == "AccessDenied"
 
 
-def test_signature_version_2_is_refused_by_name(node):
+def test_signature_v2_header_is_refused_with_hint_to_v4(node):
     head = b"GET /b/k HTTP/1.1\r\nHost: h\r\nAuthorization: AWS AK:c2lnbmF0dXJl\r\n"
     answer = exchange(node, head + b"Connection: close\r\n\r\n")
     assert answer.startswith(b"HTTP/1.1 400 ")
     assert b"AWS4-HMAC-SHA256" in answer
 
 
-def test_a_head_that_fails_has_no_body(node, bucket):
+def test_head_error_response_has_no_body(node, bucket):
     connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=10)
     connection.request("HEAD", f"/{bucket}/k")
     answer = connection.getresponse()
@@ -288,7 +288,7 @@ def test_a_head_that_fails_has_no_body(node, bucket):
     connection.close()
 
 
-def test_a_wrong_secret_is_refused(node, s3, bucket):
+def test_wrong_secret_is_refused(node, s3, bucket):
     import boto3
     from botocore.config import Config
 

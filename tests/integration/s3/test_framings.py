@@ -1,4 +1,4 @@
-"""Bodies in every framing that clients send, byte for byte, and in those that only attackers do."""
+"""Request bodies in every framing that clients send, byte for byte, and in malicious ones."""
 
 import base64
 import os
@@ -41,7 +41,9 @@ def nothing_is_stored(s3, bucket):
 @pytest.mark.parametrize("kind", [SIGNED, SIGNED_TRAILER, UNSIGNED_TRAILER])
 @pytest.mark.parametrize("framing", ["length", "chunked"])
 @pytest.mark.parametrize("size", [8 * 1024, 64 * 1024, 10**6])
-def test_every_coding_in_every_framing_is_read(node, s3, bucket, kind, framing, size):
+def test_every_payload_encoding_works_with_every_http_framing(
+    node, s3, bucket, kind, framing, size
+):
     request = streamed(bucket, kind)
     answer = send(node, request, body_of(request, kind, size=size), framing=framing)
     assert answer.status == 200, answer.body
@@ -49,34 +51,34 @@ def test_every_coding_in_every_framing_is_read(node, s3, bucket, kind, framing, 
 
 
 @pytest.mark.parametrize("kind", [SIGNED, SIGNED_TRAILER, UNSIGNED_TRAILER])
-def test_a_client_that_waits_is_told_to_go_on(node, s3, bucket, kind):
+def test_streamed_put_with_expect_100_continue_succeeds(node, s3, bucket, kind):
     request = streamed(bucket, kind)
     answer = send(node, request, body_of(request, kind), awaits_continue=True)
     assert answer.status == 200, answer.body
     assert stored(s3, bucket) == PAYLOAD
 
 
-def test_an_empty_body_may_be_streamed(node, s3, bucket):
+def test_empty_body_may_be_streamed(node, s3, bucket):
     request = streamed(bucket, SIGNED, size_bytes=0)
     assert send(node, request, body_of(request, SIGNED, payload=b"")).status == 200
     assert stored(s3, bucket) == b""
 
 
 @pytest.mark.parametrize("framing", ["length", "chunked"])
-def test_a_plain_body_is_read(node, s3, bucket, framing):
+def test_unencoded_body_is_stored(node, s3, bucket, framing):
     request = Signed(f"/{bucket}/k").sign()
     assert send(node, request, PAYLOAD, framing=framing).status == 200
     assert stored(s3, bucket) == PAYLOAD
 
 
-def test_a_body_without_any_framing_is_refused(node, bucket):
+def test_put_without_content_length_returns_411(node, bucket):
     answer = send(node, Signed(f"/{bucket}/k").sign(), framing="")
     assert (answer.status, answer.code) == (411, "MissingContentLength")
 
 
 @pytest.mark.parametrize("size_bytes", [len(PAYLOAD) - 1, len(PAYLOAD) + 1, 0])
 @pytest.mark.parametrize("kind", [SIGNED, UNSIGNED_TRAILER])
-def test_a_length_that_is_not_the_declared_one_is_refused(node, s3, bucket, kind, size_bytes):
+def test_wrong_decoded_content_length_returns_incomplete_body(node, s3, bucket, kind, size_bytes):
     request = streamed(bucket, kind, size_bytes=size_bytes)
     answer = send(node, request, body_of(request, kind))
     assert (answer.status, answer.code) == (400, "IncompleteBody")
@@ -84,14 +86,14 @@ def test_a_length_that_is_not_the_declared_one_is_refused(node, s3, bucket, kind
 
 
 @pytest.mark.parametrize("size", ["", "-1", "1e3", "9" * 30, "0x10"])
-def test_a_declared_length_is_a_number(node, bucket, size):
+def test_non_numeric_decoded_content_length_returns_411(node, bucket, size):
     request = streamed(bucket, UNSIGNED_TRAILER, size_bytes=size)
     answer = send(node, request, body_of(request, UNSIGNED_TRAILER))
     assert (answer.status, answer.code) == (411, "MissingContentLength")
 
 
 @pytest.mark.parametrize("place", [100, 70_000, 199_000])
-def test_a_chunk_that_was_changed_is_refused(node, s3, bucket, place):
+def test_tampered_chunk_is_refused(node, s3, bucket, place):
     request = streamed(bucket, SIGNED)
     body = bytearray(body_of(request, SIGNED))
     body[place] ^= 1
@@ -100,7 +102,7 @@ def test_a_chunk_that_was_changed_is_refused(node, s3, bucket, place):
     assert nothing_is_stored(s3, bucket)
 
 
-def test_chunks_in_another_order_are_refused(node, s3, bucket):
+def test_reordered_chunks_are_refused(node, s3, bucket):
     payload = bytes(16 * 1024) + b"\1" * 16 * 1024
     request = streamed(bucket, SIGNED, size_bytes=len(payload))
     chunks = Chunks(request)
@@ -122,7 +124,7 @@ def test_chunks_in_another_order_are_refused(node, s3, bucket):
         (tuple(("x-a", str(n)) for n in range(1000)), "MalformedTrailerError"),
     ],
 )
-def test_trailers_that_were_not_announced_are_refused(node, s3, bucket, kind, trailers, code):
+def test_undeclared_trailers_are_refused(node, s3, bucket, kind, trailers, code):
     request = streamed(bucket, kind)
     answer = send(node, request, body_of(request, kind, trailers=trailers))
     assert (answer.status, answer.code) == (400, code)
@@ -130,7 +132,7 @@ def test_trailers_that_were_not_announced_are_refused(node, s3, bucket, kind, tr
 
 
 @pytest.mark.parametrize("signature", ["", "0" * 64, "é"])
-def test_trailers_that_are_not_signed_are_refused(node, s3, bucket, signature):
+def test_missing_or_wrong_trailer_signature_is_refused(node, s3, bucket, signature):
     request = streamed(bucket, SIGNED_TRAILER)
     body = body_of(request, SIGNED_TRAILER)
     end = body.index(b"x-amz-trailer-signature:")
@@ -140,14 +142,14 @@ def test_trailers_that_are_not_signed_are_refused(node, s3, bucket, signature):
     assert nothing_is_stored(s3, bucket)
 
 
-def test_a_checksum_that_nobody_knows_is_refused(node, s3, bucket):
+def test_unknown_trailer_checksum_algorithm_is_refused(node, s3, bucket):
     headers = {"x-amz-trailer": "x-amz-checksum-crc16"}
     answer = send(node, Signed(f"/{bucket}/k", headers=headers).sign(), PAYLOAD)
     assert (answer.status, answer.code) == (400, "InvalidRequest")
     assert nothing_is_stored(s3, bucket)
 
 
-def test_a_trailer_announced_for_a_plain_body_is_refused(node, s3, bucket):
+def test_trailer_declared_for_unchunked_body_is_refused(node, s3, bucket):
     headers = {"x-amz-trailer": "x-amz-checksum-crc32"}
     answer = send(node, Signed(f"/{bucket}/k", headers=headers).sign(), PAYLOAD)
     assert (answer.status, answer.code) == (400, "MalformedTrailerError")
@@ -166,14 +168,14 @@ def test_a_trailer_announced_for_a_plain_body_is_refused(node, s3, bucket):
         b"x" * 40_000,
     ],
 )
-def test_a_body_that_is_not_in_the_coding_is_refused(node, s3, bucket, body):
+def test_malformed_aws_chunked_body_is_refused(node, s3, bucket, body):
     request = streamed(bucket, UNSIGNED_TRAILER)
     answer = send(node, request, body)
     assert answer.status == 400 and answer.code in ("IncompleteBody", "InvalidRequest")
     assert nothing_is_stored(s3, bucket)
 
 
-def test_a_body_of_tiny_chunks_is_read(node, s3, bucket):
+def test_body_of_tiny_chunks_is_read(node, s3, bucket):
     payload = PAYLOAD[:100_000]
     request = streamed(bucket, UNSIGNED_TRAILER, size_bytes=len(payload), trailer="")
     answer = send(
@@ -197,7 +199,7 @@ def test_a_body_of_tiny_chunks_is_read(node, s3, bucket):
         ({"x-amz-sdk-checksum-algorithm": "CRC16"}, "InvalidRequest"),
     ],
 )
-def test_digests_are_held_against_the_body(node, s3, bucket, headers, code):
+def test_bad_digest_header_is_refused(node, s3, bucket, headers, code):
     answer = send(node, Signed(f"/{bucket}/k", headers=headers).sign(), PAYLOAD)
     assert (answer.status, answer.code) == (400, code)
     assert nothing_is_stored(s3, bucket)

@@ -67,7 +67,7 @@ def times_logged(node, name):
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_an_unknown_header_is_ignored_counted_and_logged_once(node, s3, bucket, way):
+def test_unknown_header_is_ignored_counted_and_logged_once(node, s3, bucket, way):
     name = "x-amz-" + way.__name__.replace("_", "-")
     assert [way(node, s3, bucket, name) for _ in range(4)] == [200] * 4
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == BODY
@@ -76,7 +76,7 @@ def test_an_unknown_header_is_ignored_counted_and_logged_once(node, s3, bucket, 
 
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("name", ["x-amz-object-lock-newest", "x-amz-rename-source"])
-def test_a_header_that_amazon_may_act_on_stores_nothing(node, s3, bucket, way, name):
+def test_unsupported_amz_header_returns_501_and_stores_nothing(node, s3, bucket, way, name):
     assert way(node, s3, bucket, name) == 501
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
@@ -91,12 +91,12 @@ def test_reads_and_sts_count_unknown_headers_too(node, bucket):
     assert count_of(node, "x-amz-on-reads") == 2
 
 
-def test_denied_requests_use_up_no_label(node, bucket):
+def test_denied_request_does_not_log_unknown_header(node, bucket):
     answer = requests.put(f"{node.url}/{bucket}/k", headers={"x-amz-stranger": "1"}, timeout=20)
     assert (answer.status_code, times_logged(node, "x-amz-stranger")) == (403, 0)
 
 
-def test_a_long_name_is_counted_as_other(node, s3, bucket):
+def test_overlong_header_name_is_counted_as_other(node, s3, bucket):
     before = count_of(node, "other")
     assert as_header(node, s3, bucket, "x-amz-" + "n" * 100) == 200
     assert count_of(node, "other") == before + 1

@@ -44,7 +44,7 @@ FULL = {
 }
 
 
-def test_rules_are_given_back_as_they_were_put(s3, bucket):
+def test_lifecycle_rules_round_trip(s3, bucket):
     missing = code_of(s3.get_bucket_lifecycle_configuration, Bucket=bucket)
     assert missing == "NoSuchLifecycleConfiguration"
     answer = put(s3, bucket, RULE, FULL, TransitionDefaultMinimumObjectSize=VARIES)
@@ -55,14 +55,14 @@ def test_rules_are_given_back_as_they_were_put(s3, bucket):
     assert code_of(s3.get_bucket_lifecycle_configuration, Bucket=bucket) == missing
 
 
-def test_rules_without_a_name_keep_the_one_they_got(s3, bucket):
+def test_rule_without_id_gets_stable_generated_id(s3, bucket):
     put(s3, bucket, {name: value for name, value in RULE.items() if name != "ID"})
     found = rules_of(s3, bucket)
     assert found[0]["ID"]
     assert rules_of(s3, bucket) == found
 
 
-def test_rules_that_cannot_be_are_refused(s3, bucket):
+def test_invalid_lifecycle_rules_are_refused(s3, bucket):
     with_zero = RULE | {"Expiration": {"Days": 0}}
     for rule, code in ((with_zero, "InvalidArgument"), (RULE | {"Status": "on"}, "MalformedXML")):
         with pytest.raises(ClientError) as caught:
@@ -73,7 +73,7 @@ def test_rules_that_cannot_be_are_refused(s3, bucket):
     )
 
 
-def test_answers_say_when_an_object_will_expire(s3, bucket):
+def test_responses_include_expiration_header(s3, bucket):
     put(s3, bucket, RULE)
     answers = [
         s3.put_object(Bucket=bucket, Key="logs/a", Body=b"x"),
@@ -90,7 +90,7 @@ def test_answers_say_when_an_object_will_expire(s3, bucket):
     assert "Expiration" not in s3.head_object(Bucket=bucket, Key="other")
 
 
-def test_transitions_change_the_class_that_is_shown(s3, bucket):
+def test_transition_changes_reported_storage_class(s3, bucket):
     step = {"Date": datetime(2020, 1, 1, tzinfo=UTC), "StorageClass": "GLACIER"}
     old = {"NoncurrentDays": 0, "StorageClass": "DEEP_ARCHIVE"}
     rule = {"ID": "t", "Status": "Enabled", "Filter": {"Prefix": "logs/"}}
@@ -107,7 +107,7 @@ def test_transitions_change_the_class_that_is_shown(s3, bucket):
     assert [entry["StorageClass"] for entry in found] == classes
 
 
-def test_objects_of_an_archive_class_are_listed_as_readable_and_described_as_restored(s3, bucket):
+def test_archived_objects_are_reported_as_readable_and_restored(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"text", StorageClass="DEEP_ARCHIVE")
     upload = s3.create_multipart_upload(Bucket=bucket, Key="k", StorageClass="GLACIER")
     named = {"Bucket": bucket, "Key": "k", "UploadId": upload["UploadId"]}
@@ -128,7 +128,7 @@ def test_objects_of_an_archive_class_are_listed_as_readable_and_described_as_res
     assert code_of(s3.restore_object, Bucket=bucket, Key="none") == "NoSuchKey"
 
 
-def test_cross_origin_rules_are_given_back_as_they_were_put(s3, bucket):
+def test_cors_rules_round_trip(s3, bucket):
     assert code_of(s3.get_bucket_cors, Bucket=bucket) == "NoSuchCORSConfiguration"
     rules = [
         {

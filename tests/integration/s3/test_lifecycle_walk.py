@@ -89,7 +89,7 @@ def test_objects_expire_when_they_are_due_and_not_before():
     assert keys(other) == ["a"]
 
 
-def test_a_run_does_nothing_twice():
+def test_lifecycle_run_is_idempotent():
     bucket = make("photos", EXPIRES, versioning="Enabled")
     put(bucket, "a")
     walk()
@@ -99,7 +99,7 @@ def test_a_run_does_nothing_twice():
     assert versions(bucket) == after
 
 
-def test_replaced_versions_and_then_their_marker_are_deleted():
+def test_noncurrent_versions_expire_before_their_delete_marker():
     bucket = make("photos", TIDIES, versioning="Enabled")
     for _ in range(3):
         put(bucket, "a")
@@ -116,7 +116,7 @@ def test_replaced_versions_and_then_their_marker_are_deleted():
     assert [key for key, _, _ in versions(bucket)] == ["b"]
 
 
-def test_locked_versions_stay():
+def test_locked_versions_do_not_expire():
     bucket = make("photos", TIDIES, versioning="Enabled")
     until = "2999-01-01T00:00:00.000Z"
     held = put(bucket, "a", lock={"hold": "ON"}).version_id
@@ -127,7 +127,7 @@ def test_locked_versions_stay():
     assert [version_id for _, version_id, _ in versions(bucket)] == [current, retained, held]
 
 
-def test_a_run_stops_after_its_share_and_the_next_one_goes_on():
+def test_run_stops_at_key_limit_and_next_run_resumes():
     first, second = make("bucket-1", EXPIRES), make("bucket-2", EXPIRES)
     for bucket in (first, second):
         for key in ("a", "b", "c"):
@@ -142,7 +142,7 @@ def test_a_run_stops_after_its_share_and_the_next_one_goes_on():
     assert keys(second) == []
 
 
-def test_a_run_ends_when_it_is_late():
+def test_run_stops_at_its_deadline():
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     assert walk(is_late=lambda: True) == Position("photos")
@@ -161,7 +161,7 @@ def test_rules_wait_while_writes_are_refused(monkeypatch):
     assert keys(bucket) == ["a"]
 
 
-def test_an_object_that_was_written_meanwhile_stays(monkeypatch):
+def test_concurrently_overwritten_object_does_not_expire(monkeypatch):
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     renewed = []
@@ -191,7 +191,7 @@ def test_every_node_aborts_its_own_old_uploads():
     ("reachable", "is_acting"), [(["node-1", "node-2"], True), (["node-0", "node-1"], False),
                                  (["node-2"], False), ([], False)]
 )  # fmt: skip
-def test_the_first_reachable_member_acts(monkeypatch, reachable, is_acting):
+def test_first_reachable_member_runs_lifecycle(monkeypatch, reachable, is_acting):
     class Member:
         def __init__(self, node_id):
             self.node_id = node_id
@@ -202,11 +202,11 @@ def test_the_first_reachable_member_acts(monkeypatch, reachable, is_acting):
     assert run.is_acting() == is_acting
 
 
-def test_a_node_without_a_cluster_acts():
+def test_standalone_node_runs_lifecycle():
     assert run.is_acting()
 
 
-def test_the_task_runs_and_notes_where_it_stopped(monkeypatch):
+def test_lifecycle_task_saves_and_resumes_checkpoint(monkeypatch):
     monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_DAY_SECONDS", 0)
     monkeypatch.setattr(run, "SECONDS_A_RUN_MAX", -1.0)
     bucket = make("photos", EXPIRES)
@@ -220,7 +220,7 @@ def test_the_task_runs_and_notes_where_it_stopped(monkeypatch):
     assert keys(bucket) == []
 
 
-def test_a_torn_note_begins_the_walk_again():
+def test_corrupt_checkpoint_restarts_scan():
     run._position_path().write_text('{"bucket": "pho')
     assert run._load() == Position()
 
@@ -241,7 +241,7 @@ def entry(key, number, *, is_latest):
     )
 
 
-def test_replaced_versions_are_shown_in_their_class(monkeypatch):
+def test_noncurrent_versions_report_transitioned_storage_class(monkeypatch):
     monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_DAY_SECONDS", 1e-9)
     step = Transition(storage_class="GLACIER", days=1, newer_versions=1)
     rule = LifecycleRule(rule_id="t", filter=LifecycleFilter(), noncurrent_transitions=(step,))
@@ -255,7 +255,7 @@ def test_replaced_versions_are_shown_in_their_class(monkeypatch):
     assert lifecycle_versions.with_storage_classes(make("other", EXPIRES), found) is found
 
 
-def test_versions_are_parted_by_key_and_by_number():
+def test_versions_are_batched_by_key_and_count():
     entries = [
         entry("a", 9, is_latest=True),
         *(entry("b", number, is_latest=number == 5) for number in (5, 4, 3, 2, 1)),

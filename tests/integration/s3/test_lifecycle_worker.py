@@ -1,4 +1,4 @@
-"""A node and its worker, with days of one second: what is due goes by itself."""
+"""With one-second days, a node's worker applies lifecycle rules automatically."""
 
 import os
 import subprocess
@@ -48,7 +48,7 @@ def fast_node(monkeypatch):
 
 
 @pytest.mark.long
-def test_the_worker_expires_objects_and_aborts_uploads(fast_node):
+def test_worker_expires_objects_and_aborts_uploads(fast_node):
     s3 = boto3.client(
         "s3",
         endpoint_url=fast_node.url,

@@ -25,14 +25,14 @@ def put(s3, bucket, **more):
     return s3.put_object(Bucket=bucket, Key="k", Body=b"kept", **more)["VersionId"]
 
 
-def test_a_lockable_bucket_has_versions_for_good(s3, locked):
+def test_object_lock_bucket_cannot_suspend_versioning(s3, locked):
     assert s3.get_bucket_versioning(Bucket=locked)["Status"] == "Enabled"
     suspended = {"Status": "Suspended"}
     code = refused(s3.put_bucket_versioning, Bucket=locked, VersioningConfiguration=suspended)
     assert code == "InvalidBucketState"
 
 
-def test_a_bucket_without_lock_refuses_retention(s3, bucket):
+def test_bucket_without_lock_refuses_retention(s3, bucket):
     assert refused(s3.get_object_lock_configuration, Bucket=bucket) == (
         "ObjectLockConfigurationNotFoundError"
     )
@@ -46,7 +46,7 @@ def test_a_bucket_without_lock_refuses_retention(s3, bucket):
     assert code == "InvalidRequest"
 
 
-def test_a_version_under_legal_hold_cannot_be_deleted(s3, locked):
+def test_version_under_legal_hold_cannot_be_deleted(s3, locked):
     version = put(s3, locked, ObjectLockLegalHoldStatus="ON")
     target = {"Bucket": locked, "Key": "k", "VersionId": version}
     assert refused(s3.delete_object, **target) == "AccessDenied"
@@ -69,7 +69,7 @@ def test_governance_can_be_bypassed_and_compliance_cannot(s3, locked):
     assert refused(s3.delete_object, **hard_target, **bypass) == "AccessDenied"
 
 
-def test_compliance_can_be_extended_and_never_shortened(s3, locked):
+def test_compliance_retention_can_be_extended_but_not_shortened(s3, locked):
     version = put(s3, locked, ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=LATER)
     target = {"Bucket": locked, "Key": "k", "VersionId": version}
 
@@ -89,7 +89,7 @@ def test_compliance_can_be_extended_and_never_shortened(s3, locked):
     assert found == retention(1)
 
 
-def test_governance_becomes_compliance_only_by_a_bypass(s3, locked):
+def test_changing_governance_to_compliance_requires_bypass(s3, locked):
     version = put(s3, locked, ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=LATER)
     target = {"Bucket": locked, "Key": "k", "VersionId": version}
     longer = {"Mode": "GOVERNANCE", "RetainUntilDate": LATER + timedelta(days=1)}
@@ -100,7 +100,7 @@ def test_governance_becomes_compliance_only_by_a_bypass(s3, locked):
     assert s3.get_object_retention(**target)["Retention"] == harder
 
 
-def test_the_default_of_the_bucket_locks_new_versions(s3, locked):
+def test_default_retention_locks_new_versions(s3, locked):
     rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 3}}
     configuration = {"ObjectLockEnabled": "Enabled", "Rule": rule}
     s3.put_object_lock_configuration(Bucket=locked, ObjectLockConfiguration=configuration)
@@ -124,7 +124,7 @@ def test_the_default_of_the_bucket_locks_new_versions(s3, locked):
         ({"Mode": "COMPLIANCE", "Years": 101}, "InvalidArgument"),
     ],
 )
-def test_a_default_that_cannot_be_is_refused(s3, request, rule, code):
+def test_invalid_default_retention_is_refused(s3, request, rule, code):
     name = f"rule-{abs(hash(str(rule)))}"
     s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=True)
     configuration = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": rule}}

@@ -1,4 +1,4 @@
-"""Amazon's own model of S3, operation by operation: everything in it is done or refused."""
+"""Every operation in Amazon's S3 model is either implemented or refused."""
 
 import copy
 from datetime import UTC, datetime, timedelta
@@ -104,14 +104,14 @@ def ask(s3, operation, arguments):
     return getattr(s3, xform_name(operation))(**known | arguments)
 
 
-def test_everything_that_amazon_knows_is_described():
+def test_every_operation_and_member_of_aws_model_is_classified():
     unknown = sorted(set(MODEL.operation_names) - set(ANSWERS))
     for name in SERVED:
         list(s3_model.walk(name, unknown))
     assert unknown == [], "say in tests/s3_model.py what becomes of these"
 
 
-def test_what_is_described_as_answered_is_answered():
+def test_operations_classified_as_served_are_implemented():
     older = {"Lifecycle": "LifecycleConfiguration", "Notification": "NotificationConfiguration"}
     names = {
         f"{name}Configuration" if name[3:].removeprefix("Bucket") in older else name
@@ -121,7 +121,7 @@ def test_what_is_described_as_answered_is_answered():
 
 
 @pytest.mark.parametrize("operation", REFUSED)
-def test_operations_that_are_not_built_say_so_and_do_nothing(s3, operation):
+def test_unsupported_operations_are_refused(s3, operation):
     shape = MODEL.operation_model(operation).input_shape
     arguments = {name: value for name, value in sample(shape).items() if name not in WHERE}
     with pytest.raises(ClientError) as caught:
@@ -135,7 +135,7 @@ def test_operations_that_are_not_built_say_so_and_do_nothing(s3, operation):
 
 
 @pytest.mark.parametrize("member", MEMBERS, ids=lambda item: f"{item.operation}-{item}")
-def test_members_that_are_not_built_are_refused(s3, member):
+def test_unsupported_request_parameters_are_refused(s3, member):
     arguments = copy.deepcopy(SOUND[member.operation])
     if member.operation == "AbortMultipartUpload":
         arguments["UploadId"] = s3.create_multipart_upload(**WHERE)["UploadId"]
@@ -154,14 +154,14 @@ def test_members_that_are_not_built_are_refused(s3, member):
 
 
 @pytest.mark.parametrize("operation", sorted(set(SOUND) - NEVER_SOUND))
-def test_the_same_requests_are_sound_without_these_members(s3, operation):
+def test_requests_succeed_without_unsupported_parameters(s3, operation):
     arguments = dict(SOUND[operation])
     if operation == "AbortMultipartUpload":
         arguments["UploadId"] = s3.create_multipart_upload(**WHERE)["UploadId"]
     ask(s3, operation, arguments)
 
 
-def test_writes_take_version_ids_where_amazon_does():
+def test_writes_accepting_version_id_match_aws_model():
     shapes = {name: MODEL.operation_model(name) for name in SERVED}
     writes = {name: found for name, found in shapes.items() if found.http["method"] not in READS}
     known = {name for name, found in writes.items() if "VersionId" in found.input_shape.members}
@@ -194,7 +194,7 @@ def upload_in_parts(s3, **arguments):
 
 
 @pytest.mark.parametrize("way", ["put", "copy", "parts"])
-def test_what_is_said_of_an_object_is_returned(s3, way):
+def test_object_headers_and_tags_are_returned_by_head(s3, way):
     arguments = {"Bucket": "asked", "Key": "new", "Tagging": "a=b", **ABOUT}
     if way == "put":
         s3.put_object(Body=BODY, **arguments)

@@ -1,4 +1,4 @@
-"""Uploads in parts against one node: order, sizes, lists, checksums, repetition."""
+"""Multipart uploads on one node: order, sizes, listings, checksums, retries."""
 
 import base64
 import hashlib
@@ -60,7 +60,7 @@ def test_parts_become_one_object(s3, named):
     assert second["PartsCount"] == 3 and second["Body"].read() == PARTS[1]
 
 
-def test_a_repeated_completion_hears_the_same(s3, named):
+def test_repeated_completion_returns_same_etag(s3, named):
     here = begin(s3, named)
     parts = [send(s3, here, 1, b"only")]
     first = complete(s3, here, parts)
@@ -69,7 +69,7 @@ def test_a_repeated_completion_hears_the_same(s3, named):
     assert code_of(s3.abort_multipart_upload, **here) == "NoSuchUpload"
 
 
-def test_an_aborted_upload_is_gone(s3, named):
+def test_aborted_upload_returns_no_such_upload(s3, named):
     here = begin(s3, named)
     part = send(s3, here, 1, b"x")
     s3.abort_multipart_upload(**here)
@@ -78,7 +78,7 @@ def test_an_aborted_upload_is_gone(s3, named):
     assert "Uploads" not in s3.list_multipart_uploads(Bucket=named["Bucket"])
 
 
-def test_what_does_not_fit_is_refused_and_the_upload_goes_on(s3, named):
+def test_invalid_completion_is_refused_and_upload_stays_open(s3, named):
     here = begin(s3, named)
     small = [send(s3, here, n, b"x" * n) for n in (1, 2)]
     other = {"PartNumber": 1, "ETag": '"' + "0" * 32 + '"'}
@@ -97,7 +97,7 @@ def test_what_does_not_fit_is_refused_and_the_upload_goes_on(s3, named):
     complete(s3, here, [small[0]], MpuObjectSize=1, IfNoneMatch="*")
 
 
-def test_conditions_are_held(s3, named):
+def test_completion_honors_if_match_and_if_none_match(s3, named):
     tag = s3.put_object(**named, Body=b"there")["ETag"]
     here = begin(s3, named)
     part = send(s3, here, 1, b"new")
@@ -108,7 +108,7 @@ def test_conditions_are_held(s3, named):
 
 
 @pytest.mark.parametrize("number", [0, 10_001])
-def test_part_numbers_have_a_range(s3, named, number):
+def test_part_number_out_of_range_is_refused(s3, named, number):
     here = begin(s3, named)
     assert code_of(s3.upload_part, **here, PartNumber=number, Body=b"") == "InvalidArgument"
 
@@ -128,7 +128,7 @@ def test_parts_are_listed_in_pages(s3, named):
     assert [part["Size"] for part in rest["Parts"]] == [7]
 
 
-def test_uploads_are_listed_in_pages_and_groups(s3, bucket):
+def test_list_uploads_supports_pagination_and_delimiter(s3, bucket):
     begun = []
     for key in ("a", "b/1", "b/2", "b/2", "c"):
         upload = s3.create_multipart_upload(Bucket=bucket, Key=key)["UploadId"]
@@ -168,7 +168,7 @@ def test_parts_are_copied_whole_and_in_ranges(s3, named, bucket):
         ("bytes=0-10", "InvalidRange"),
     ],
 )
-def test_a_range_outside_the_source_is_refused(s3, named, bucket, span, code):
+def test_part_copy_range_outside_source_is_refused(s3, named, bucket, span, code):
     s3.put_object(Bucket=bucket, Key="source", Body=b"0123456789")
     here = begin(s3, named)
     source = {"Bucket": bucket, "Key": "source"}
@@ -195,7 +195,7 @@ def test_a_range_outside_the_source_is_refused(s3, named, bucket, span, code):
         ("XXHASH128", "COMPOSITE"),
     ],
 )
-def test_the_checksum_of_the_whole(s3, named, algorithm, kind):
+def test_multipart_object_returns_object_and_part_checksums(s3, named, algorithm, kind):
     here = begin(s3, named, ChecksumAlgorithm=algorithm, ChecksumType=kind)
     name = f"Checksum{algorithm}"
     parts = [
@@ -232,12 +232,12 @@ def test_the_checksum_of_the_whole(s3, named, algorithm, kind):
     ("algorithm", "kind"),
     [("SHA256", "FULL_OBJECT"), ("XXHASH3", "FULL_OBJECT"), ("CRC64NVME", "COMPOSITE")],
 )
-def test_a_checksum_that_cannot_be_combined_is_refused(s3, named, algorithm, kind):
+def test_invalid_checksum_algorithm_and_type_pair_is_refused(s3, named, algorithm, kind):
     more = {"ChecksumAlgorithm": algorithm, "ChecksumType": kind}
     assert code_of(s3.create_multipart_upload, **named, **more) == "InvalidRequest"
 
 
-def test_a_checksum_of_the_whole_that_nobody_can_check_is_refused(s3, named):
+def test_unverifiable_object_checksum_is_refused_at_completion(s3, named):
     upload = begin(s3, named, ChecksumAlgorithm="SHA256")
     parts = [send(s3, upload, 1, b"x", ChecksumAlgorithm="SHA256")]
     wrong = {"ChecksumSHA512": digest("SHA512", b"y")}
@@ -245,20 +245,20 @@ def test_a_checksum_of_the_whole_that_nobody_can_check_is_refused(s3, named):
     complete(s3, upload, parts)
 
 
-def test_a_part_with_another_checksum_than_the_upload_is_refused(s3, named):
+def test_part_with_different_checksum_algorithm_is_refused(s3, named):
     here = begin(s3, named, ChecksumAlgorithm="SHA256")
     more = {"PartNumber": 1, "Body": b"x", "ChecksumAlgorithm": "CRC32"}
     assert code_of(s3.upload_part, **here, **more) == "InvalidRequest"
 
 
-def test_versions_of_objects_in_parts(s3, named, bucket):
+def test_completion_in_versioned_bucket_returns_version_id(s3, named, bucket):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     here = begin(s3, named)
     version = complete(s3, here, [send(s3, here, 1, b"one")])["VersionId"]
     assert s3.head_object(**named)["VersionId"] == version
 
 
-def test_the_longest_list_of_parts_is_read(s3, named):
+def test_completion_with_10000_parts_is_parsed(s3, named):
     here = begin(s3, named, ChecksumAlgorithm="SHA256")
     part = send(s3, here, 1, b"x", ChecksumAlgorithm="SHA256")
     parts = [{**part, "PartNumber": number} for number in range(1, 10_001)]

@@ -1,4 +1,4 @@
-"""Buckets with host names of their own, and clients that come through a proxy which ends TLS."""
+"""Virtual-hosted buckets, and clients behind a proxy that terminates TLS."""
 
 import io
 import json
@@ -28,7 +28,7 @@ def fetch(url, host):
 
 
 @pytest.mark.parametrize("key", KEYS)
-def test_the_whole_path_is_the_key(node, s3, bucket, key):
+def test_virtual_hosted_request_uses_whole_path_as_key(node, s3, bucket, key):
     s3.put_object(Bucket=bucket, Key=key, Body=b"mine", ACL="public-read")
     for host in (f"{bucket}.{DOMAIN}", f"{bucket.title()}.S3.Localhost:{node.port}"):
         assert fetch(f"{node.url}/{key}", host)[1] == b"mine"
@@ -37,7 +37,7 @@ def test_the_whole_path_is_the_key(node, s3, bucket, key):
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", DOMAIN, f"other.{DOMAIN}:1"])
-def test_the_node_answers_for_itself_at_its_own_names(node, host):
+def test_node_host_names_are_not_treated_as_buckets(node, host):
     with pytest.raises(urllib.error.HTTPError) as refused:
         fetch(f"{node.url}/metrics", host)
     with refused.value as answer:
@@ -46,7 +46,7 @@ def test_the_node_answers_for_itself_at_its_own_names(node, host):
 
 
 @pytest.mark.parametrize("key", ["k", "a b+c/é?#%", "static/x"])
-def test_an_object_in_parts_names_its_own_url(node, s3, bucket, key):
+def test_multipart_completion_location_is_object_url(node, s3, bucket, key):
     host = f"{bucket}.{DOMAIN}:{node.port}"
     named = {"Bucket": bucket, "Key": key}
     for is_virtual in (True, False):
@@ -70,7 +70,7 @@ def test_an_object_in_parts_names_its_own_url(node, s3, bucket, key):
         assert fetch(url.replace(sent_to, f"127.0.0.1:{node.port}"), sent_to)[1] == b"mine"
 
 
-def test_a_form_names_the_url_of_its_object(node, s3, bucket):
+def test_post_form_location_is_object_url(node, s3, bucket):
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     form = (
         '--x\r\nContent-Disposition: form-data; name="key"\r\n\r\na b\r\n--x\r\n'
@@ -95,7 +95,7 @@ def test_a_form_names_the_url_of_its_object(node, s3, bucket):
         ({"RS3GW_TRUSTED_PROXIES": "10.0.0.7/8"}, "has host bits set"),
     ],
 )
-def test_a_proxy_on_this_machine_is_trusted_where_it_ends_tls(given, trusted):
+def test_local_proxy_is_trusted_when_it_terminates_tls(given, trusted):
     own = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
     code = "from rs3gw import settings; print(settings.RS3GW_TRUSTED_PROXIES)"
     env = own | {"RS3GW_SECRET_KEY": "k" * 40} | given
@@ -146,7 +146,7 @@ def is_let_in(client):
     return True
 
 
-def test_who_speaks_tls_with_the_proxy_is_let_in(behind, settings):
+def test_tls_at_trusted_proxy_satisfies_secure_transport(behind, settings):
     policy = deny(Bool={"aws:SecureTransport": "false"})
     behind().put_bucket_policy(Bucket="photos", Policy=policy)
     assert is_let_in(behind(x_forwarded_proto="https"))
@@ -156,7 +156,7 @@ def test_who_speaks_tls_with_the_proxy_is_let_in(behind, settings):
     assert not is_let_in(behind(x_forwarded_proto="https"))
 
 
-def test_the_address_behind_the_proxy_counts(behind, settings):
+def test_source_ip_comes_from_trusted_proxy_header(behind, settings):
     policy = deny(NotIpAddress={"aws:SourceIp": "192.0.2.0/24"})
     behind().put_bucket_policy(Bucket="photos", Policy=policy)
     assert is_let_in(behind(x_forwarded_for="192.0.2.1"))
@@ -166,7 +166,7 @@ def test_the_address_behind_the_proxy_counts(behind, settings):
     assert not is_let_in(behind(x_forwarded_for="192.0.2.1"))
 
 
-def test_a_url_is_the_one_that_the_client_used(behind):
+def test_location_uses_forwarded_host_and_scheme(behind):
     client = behind(x_forwarded_proto="https", x_forwarded_host="s3.example.com")
     named = {"Bucket": "photos", "Key": "k"}
     upload = client.create_multipart_upload(**named)["UploadId"]

@@ -45,7 +45,7 @@ def upload(api, key=KEY, data=b"hello world", **more):
     return api.put(url("object/content", key=key), data, content_type="text/html", **more)
 
 
-def test_an_upload_is_an_object_like_any_other(api, photos):
+def test_rest_upload_creates_regular_object(api, photos):
     answer = upload(api)
     assert answer.status_code == 201
     assert answer.json()["size_bytes"] == 11
@@ -53,7 +53,7 @@ def test_an_upload_is_an_object_like_any_other(api, photos):
     assert entry.headers.content_type == "text/html" and entry.headers.owner == "root"
 
 
-def test_a_download_cannot_run_in_the_admin(api):
+def test_download_is_served_as_sandboxed_attachment(api):
     upload(api)
     answer = api.get(url("object/content", key=KEY))
     assert b"".join(answer.streaming_content) == b"hello world"
@@ -63,7 +63,7 @@ def test_a_download_cannot_run_in_the_admin(api):
     assert answer["X-Content-Type-Options"] == "nosniff"
 
 
-def test_a_range_is_downloaded(api):
+def test_range_download_returns_206(api):
     upload(api)
     answer = api.get(url("object/content", key=KEY), headers={"Range": "bytes=6-"})
     assert answer.status_code == 206
@@ -71,7 +71,7 @@ def test_a_range_is_downloaded(api):
     assert answer["Content-Range"] == "bytes 6-10/11"
 
 
-def test_an_upload_can_spare_what_is_there(api):
+def test_upload_with_if_none_match_does_not_overwrite(api):
     upload(api)
     answer = upload(api, data=b"other", headers={"If-None-Match": "*"})
     assert answer.status_code == 412
@@ -94,7 +94,7 @@ def test_versions_are_listed_read_and_deleted(api, photos):
     assert api.get(url("object", key=KEY, version_id=first)).status_code == 404
 
 
-def test_a_locked_version_is_not_deleted(api, photos):
+def test_locked_version_is_not_deleted(api, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
     version = upload(api).json()["version_id"]
     object_writes.set_attribute(
@@ -120,25 +120,25 @@ def test_tags_are_replaced_within_their_limits(api):
 
 
 @pytest.mark.parametrize("path", ["versions", "object", "object/content", "object/tags"])
-def test_nobody_reads_without_a_login(client, photos, path):
+def test_unauthenticated_read_returns_401(client, photos, path):
     assert client.get(url(path, key=KEY)).status_code == 401
 
 
 @pytest.mark.parametrize("query", [{}, {"key": ""}, {"key": "ü" * 600}])
-def test_a_key_that_cannot_be_is_refused(api, query):
+def test_invalid_key_returns_400(api, query):
     assert api.get(url("object", **query)).status_code == 400
 
 
-def test_a_missing_bucket_is_not_found(api):
+def test_missing_bucket_returns_404(api):
     assert api.get("/api/buckets/none/versions/").status_code == 404
 
 
-def test_a_link_needs_a_key_of_the_owner(api):
+def test_presigning_requires_access_key_of_owner(api):
     answer = api.post(url("presign"), {"key": KEY}, content_type="application/json")
     assert answer.status_code == 400 and "access key" in answer.json()["message"]
 
 
-def test_a_link_allows_what_it_was_made_for(node, s3, bucket):
+def test_presigned_link_allows_signed_operation(node, s3, bucket):
     from rs3gw.common import clock
 
     def link(method, **query):
@@ -169,7 +169,7 @@ def open_link(path, **headers):
     return endpoint(request)
 
 
-def test_what_a_browser_opens_from_a_bucket_has_not_the_origin_of_the_admin(api, photos, settings):
+def test_object_opened_in_browser_is_isolated_from_admin_origin(api, photos, settings):
     key, secret = access_keys.create_access_key()
     upload(api, "../page.html", b"<script>steal()</script>")
     wish = {"key": "../page.html", "is_for_this_address": True}
@@ -199,7 +199,7 @@ def test_what_a_browser_opens_from_a_bucket_has_not_the_origin_of_the_admin(api,
     assert ended.status_code == 403 and b"This access key has expired" in ended.content
 
 
-def test_an_upload_in_parts_needs_no_more_than_links(api, photos):
+def test_presign_api_covers_every_multipart_step(api, photos):
     access_keys.create_access_key()
     for method, more, operation in (
         ("POST", {}, "uploads="),

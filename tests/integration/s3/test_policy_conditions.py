@@ -90,7 +90,7 @@ def in_days(days):
     return clock.utcnow() + timedelta(days=days)
 
 
-def test_a_limit_on_retention_holds_for_documents_and_headers(s3):
+def test_retention_limit_applies_to_xml_body_and_headers(s3):
     limit = {"s3:object-lock-remaining-retention-days": "10"}
     deny(s3, "s3:PutObjectRetention", NumericGreaterThan=limit)
     for days, expected in ((11, DENIED), (10, "allowed")):
@@ -101,7 +101,7 @@ def test_a_limit_on_retention_holds_for_documents_and_headers(s3):
         assert outcome(upload_in_parts, s3, **lock) == expected
 
 
-def test_a_denied_lock_mode_is_denied_however_it_is_sent(s3):
+def test_denied_lock_mode_is_denied_in_headers_and_xml_body(s3):
     deny(s3, "s3:PutObjectRetention", StringEquals={"s3:object-lock-mode": "COMPLIANCE"})
     lock = {"ObjectLockMode": "compliance", "ObjectLockRetainUntilDate": in_days(1)}
     assert outcome(s3.put_object, **OBJECT, **lock) == DENIED
@@ -112,7 +112,7 @@ def test_a_denied_lock_mode_is_denied_however_it_is_sent(s3):
     assert s3.get_object_retention(**OBJECT)["Retention"]["Mode"] == "GOVERNANCE"
 
 
-def test_a_legal_hold_can_be_set_and_not_lifted(s3):
+def test_policy_can_deny_removing_legal_hold(s3):
     deny(s3, "s3:PutObjectLegalHold", StringEquals={"s3:object-lock-legal-hold": "OFF"})
     s3.put_object_legal_hold(**OBJECT, LegalHold={"Status": "ON"})
     assert outcome(s3.put_object_legal_hold, **OBJECT, LegalHold={"Status": "OFF"}) == DENIED
@@ -128,7 +128,7 @@ def test_only_listed_tag_keys_can_be_set(s3):
         assert outcome(s3.put_object, **OBJECT, Tagging=f"{key}=x") == expected
 
 
-def test_tags_of_the_object_and_of_the_bucket_guard_reads(s3):
+def test_object_and_bucket_tag_conditions_deny_reads(s3):
     tagging = {"TagSet": [{"Key": "Level", "Value": "secret"}]}
     s3.put_object_tagging(**OBJECT, Tagging=tagging)
     deny(s3, "s3:GetObject", StringEquals={"s3:ExistingObjectTag/Level": "secret"})
@@ -139,7 +139,7 @@ def test_tags_of_the_object_and_of_the_bucket_guard_reads(s3):
     assert outcome(s3.get_object, **OBJECT) == DENIED
 
 
-def test_parts_and_a_repeated_completion_have_the_headers_of_their_start(s3):
+def test_parts_and_completion_are_authorized_with_initiation_headers(s3):
     deny(s3, "s3:PutObject", StringNotEquals={"s3:x-amz-storage-class": "STANDARD_IA"})
     assert outcome(upload_in_parts, s3) == DENIED
     upload = upload_in_parts(s3, StorageClass="STANDARD_IA")
@@ -147,14 +147,14 @@ def test_parts_and_a_repeated_completion_have_the_headers_of_their_start(s3):
     assert outcome(s3.upload_part, **OBJECT, UploadId="none", PartNumber=1) == "NoSuchUpload"
 
 
-def test_a_header_of_the_completion_does_not_stand_in_for_one_of_the_start(s3):
+def test_completion_header_does_not_replace_initiation_header(s3):
     creating = {"s3:ObjectCreationOperation": "true"}
     deny(s3, "s3:PutObject", Bool=creating, Null={"s3:x-amz-server-side-encryption": "true"})
     add_header(s3, "CompleteMultipartUpload", "x-amz-server-side-encryption", "AES256")
     assert outcome(upload_in_parts, s3) == DENIED
 
 
-def test_conditional_writes_can_be_demanded(s3):
+def test_policy_can_require_conditional_writes(s3):
     creating = {"s3:ObjectCreationOperation": "true"}
     deny(s3, "s3:PutObject", Bool=creating, Null={"s3:if-none-match": "true"})
     assert outcome(s3.put_object, **OBJECT) == DENIED
@@ -162,7 +162,7 @@ def test_conditional_writes_can_be_demanded(s3):
     assert outcome(upload_in_parts, s3, {"IfNoneMatch": "*"}) == "allowed"
 
 
-def test_conditional_deletes_can_be_demanded_of_each_key(s3):
+def test_policy_can_require_conditional_delete_per_key(s3):
     etag = s3.put_object(Bucket=BUCKET, Key="b")["ETag"]
     deny(s3, "s3:DeleteObject", Null={"s3:if-match": "true"})
     keys = [{"Key": "a"}, {"Key": "b", "ETag": etag}]
@@ -171,7 +171,7 @@ def test_conditional_deletes_can_be_demanded_of_each_key(s3):
     assert [one["Key"] for one in answer["Deleted"]] == ["b"]
 
 
-def test_a_session_can_be_kept_to_the_buckets_of_one_account(s3):
+def test_session_policy_can_restrict_resource_account(s3):
     for account, expected in (("root", "allowed"), ("other", DENIED)):
         condition = {"StringEquals": {"s3:ResourceAccount": account}}
         client = session(
@@ -189,7 +189,7 @@ def test_sessions_issued_before_a_time_can_be_denied(s3):
         assert outcome(s3.get_object, **OBJECT) == "allowed"
 
 
-def test_new_buckets_can_be_held_to_a_location_ownership_and_tag(s3):
+def test_policy_can_require_location_ownership_and_tag_on_new_buckets(s3):
     wanted = {
         "s3:LocationConstraint": "EU",
         "s3:x-amz-object-ownership": "BucketOwnerEnforced",
@@ -217,7 +217,7 @@ def test_new_buckets_can_be_held_to_a_location_ownership_and_tag(s3):
         {"s3:x-amz-storage-class": "STANDARD_IA"},
     ],
 )
-def test_a_form_has_the_keys_of_its_fields_and_of_its_request(s3, condition):
+def test_post_form_condition_keys_come_from_fields_and_request(s3, condition):
     fields = {"x-amz-storage-class": "STANDARD_IA"}
     form = s3.generate_presigned_post(BUCKET, "form", dict(fields), [fields])["fields"]
     for operator, status in (("StringEquals", 403), ("StringNotEquals", 204)):
@@ -228,7 +228,7 @@ def test_a_form_has_the_keys_of_its_fields_and_of_its_request(s3, condition):
         assert endpoint(request).status_code == status
 
 
-def test_a_presigned_url_counts_as_an_unsigned_payload(s3):
+def test_presigned_url_counts_as_an_unsigned_payload(s3):
     deny(s3, "s3:GetObject", StringEquals={"s3:x-amz-content-sha256": "UNSIGNED-PAYLOAD"})
     url = urlsplit(s3.generate_presigned_url("get_object", OBJECT))
     request = RequestFactory().get(f"{url.path}?{url.query}", headers={"Host": url.netloc})
@@ -236,7 +236,7 @@ def test_a_presigned_url_counts_as_an_unsigned_payload(s3):
     assert outcome(s3.get_object, **OBJECT) == "allowed"
 
 
-def test_the_tls_version_is_the_clients_and_never_a_proxys(s3, settings):
+def test_tls_version_condition_ignores_proxy_connection(s3, settings):
     settings.RS3GW_TRUSTED_PROXIES = forwarded.networks("proxies", ["127.0.0.1"])
     put_policy(s3, statement("Allow", "s3:GetObject", NumericGreaterThan={"s3:TlsVersion": "1.2"}))
 
@@ -248,7 +248,7 @@ def test_the_tls_version_is_the_clients_and_never_a_proxys(s3, settings):
     assert status(SSL_PROTOCOL="TLSv1.3", HTTP_X_FORWARDED_FOR="192.0.2.1") == 403
 
 
-def test_the_document_of_a_caller_without_any_permission_is_not_read(s3):
+def test_body_of_unauthorized_request_is_not_read(s3):
     deny(s3, "s3:PutObjectTagging", StringEquals={"s3:RequestObjectTag/public": "yes"})
     body = io.BytesIO(b"<Tagging/>")
     request = RequestFactory().put(f"/{BUCKET}/a?tagging", body.getvalue(), **{"wsgi.input": body})
@@ -260,13 +260,13 @@ def test_the_document_of_a_caller_without_any_permission_is_not_read(s3):
     ("key", "sent"),
     [("s3:prefix", "?prefix=x"), ("s3:max-keys", "?max-keys=x"), ("s3:x-amz-acl", "?x-amz-acl=x")],
 )
-def test_a_parameter_that_the_operation_ignores_satisfies_no_condition(s3, key, sent):
+def test_ignored_parameter_does_not_satisfy_condition(s3, key, sent):
     put_policy(s3, statement("Allow", "s3:*", StringEquals={key: "x"}))
     assert endpoint(RequestFactory().get(f"/{BUCKET}/a{sent}")).status_code == 403
 
 
 @pytest.mark.parametrize("source", ["records/a", "/records/a", "records/%61", "records%2Fa"])
-def test_a_denied_copy_source_is_denied_in_every_spelling(s3, source):
+def test_denied_copy_source_is_denied_in_every_encoding(s3, source):
     deny(s3, "s3:PutObject", StringLike={"s3:x-amz-copy-source": "records/a*"})
 
     def respell(request, **_):
@@ -276,7 +276,7 @@ def test_a_denied_copy_source_is_denied_in_every_spelling(s3, source):
     assert outcome(s3.copy_object, Bucket=BUCKET, Key="b", CopySource=OBJECT) == DENIED
 
 
-def test_parameters_of_sts_can_be_denied(s3):
+def test_policy_can_deny_assume_role_by_session_name(s3):
     def assume(name):
         limit = {"StringNotLike": {"sts:RoleSessionName": "ci-*"}}
         denial = {"Effect": "Deny", "Action": "sts:*", "Resource": "*", "Condition": limit}
@@ -288,7 +288,7 @@ def test_parameters_of_sts_can_be_denied(s3):
     assert [outcome(assume, name) for name in ("ci-1", "other")] == ["allowed", DENIED]
 
 
-def test_an_unknown_action_is_refused_in_bucket_and_session_policies(s3):
+def test_unknown_action_is_refused_in_bucket_and_session_policies(s3):
     with pytest.raises(ClientError, match=r"\(MalformedPolicy\).*Did you mean s3:DeleteObject\?"):
         deny(s3, "s3:DeleteObjects")
     with pytest.raises(ClientError, match=r"MalformedPolicyDocument.*mean s3:DeleteObject\?"):

@@ -54,7 +54,7 @@ def is_there(s3, bucket, key="posted"):
         return False
 
 
-def test_a_form_of_boto3_stores_an_object(s3, bucket):
+def test_boto3_presigned_post_stores_object(s3, bucket):
     made = s3.generate_presigned_post(
         bucket,
         "dir/${filename}",
@@ -74,7 +74,7 @@ def test_a_form_of_boto3_stores_an_object(s3, bucket):
     assert answer.headers["ETag"] == found["ETag"]
 
 
-def test_a_form_of_the_older_signature_stores_an_object(node, s3, bucket):
+def test_signature_v2_form_stores_object(node, s3, bucket):
     answer = post(f"{node.url}/{bucket}", old_form(bucket))
     assert answer.status_code == 204, answer.text
     assert is_there(s3, bucket)
@@ -95,7 +95,7 @@ def test_a_form_of_the_older_signature_stores_an_object(node, s3, bucket):
         ({"signature": None}, "InvalidArgument"),
     ],
 )
-def test_a_form_that_was_tampered_with_stores_nothing(node, s3, bucket, change, code):
+def test_tampered_v2_form_stores_nothing(node, s3, bucket, change, code):
     answer = post(f"{node.url}/{bucket}", old_form(bucket) | change)
     assert f"<Code>{code}</Code>" in answer.text
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
@@ -124,7 +124,7 @@ def new_form(s3, bucket, **fields):
         ({"content-type": "text/html"}, "AccessDenied"),
     ],
 )
-def test_a_form_of_version_4_that_was_tampered_with_stores_nothing(s3, bucket, change, code):
+def test_tampered_v4_form_stores_nothing(s3, bucket, change, code):
     url, fields = new_form(s3, bucket, acl="private")
     assert post(url, fields | change).status_code in (400, 403)
     assert f"<Code>{code}" in post(url, fields | change).text
@@ -132,21 +132,21 @@ def test_a_form_of_version_4_that_was_tampered_with_stores_nothing(s3, bucket, c
     assert post(url, fields).status_code == 204
 
 
-def test_a_policy_is_held_against_the_key_that_is_stored(node, s3, bucket):
+def test_policy_checks_key_after_filename_substitution(node, s3, bucket):
     fields = old_form(bucket, ["starts-with", "$key", "f."], key="${filename}")
     assert post(f"{node.url}/{bucket}", fields).status_code == 204
     assert is_there(s3, bucket, "f.bin")
     assert post(f"{node.url}/{bucket}", fields, filename="g.bin").status_code == 403
 
 
-def test_the_type_of_an_object_is_the_field_that_the_policy_allows(s3, bucket):
+def test_content_type_of_file_part_is_ignored(s3, bucket):
     url, fields = new_form(s3, bucket)
     part = {"file": ("x.html", BODY, "text/html")}
     assert requests.post(url, data=fields, files=part, timeout=10).status_code == 204
     assert s3.head_object(Bucket=bucket, Key="posted")["ContentType"] == "binary/octet-stream"
 
 
-def test_a_name_that_is_no_header_is_refused(node, s3, bucket):
+def test_field_with_invalid_header_name_is_refused(node, s3, bucket):
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     for name in ("x-amz-meta-a b", "x-amz-meta-é", "x-amz-meta-a:b", "x-amz-meta-" + "a" * 300):
         answer = post(f"{node.url}/{bucket}", {"key": "posted", name: "1"})
@@ -155,14 +155,14 @@ def test_a_name_that_is_no_header_is_refused(node, s3, bucket):
 
 
 @pytest.mark.parametrize("target", ["http://[bad", "javascript:alert(1)", "/x", "https://", ""])
-def test_a_redirect_to_no_url_is_ignored(node, s3, bucket, target):
+def test_invalid_redirect_url_is_ignored(node, s3, bucket, target):
     condition = ["starts-with", "$success_action_redirect", ""]
     form = old_form(bucket, condition, success_action_redirect=target)
     assert post(f"{node.url}/{bucket}", form).status_code == 204
     assert is_there(s3, bucket)
 
 
-def test_a_redirect_is_sent_as_ascii(node, s3, bucket):
+def test_redirect_location_is_percent_encoded(node, s3, bucket):
     condition = ["starts-with", "$success_action_redirect", ""]
     form = old_form(bucket, condition, success_action_redirect="http://h/ü\r\nX: y?a=1#end")
     location = post(f"{node.url}/{bucket}", form).headers["Location"]
@@ -170,7 +170,7 @@ def test_a_redirect_is_sent_as_ascii(node, s3, bucket):
     assert "?a=1&bucket=" in location
 
 
-def test_a_bucket_in_the_host_name_is_not_in_the_path_of_the_location(node, s3, bucket):
+def test_virtual_hosted_location_omits_bucket_from_path(node, s3, bucket):
     form = old_form(bucket, {"success_action_status": "201"}, success_action_status="201")
     host = f"{bucket}.s3.localhost:{node.port}"
     answer = requests.post(
@@ -183,19 +183,19 @@ def test_a_bucket_in_the_host_name_is_not_in_the_path_of_the_location(node, s3, 
     assert is_there(s3, bucket)
 
 
-def test_an_expired_form_is_refused(node, s3, bucket):
+def test_expired_form_is_refused(node, s3, bucket):
     answer = post(f"{node.url}/{bucket}", old_form(bucket, minutes=-1))
     assert answer.status_code == 403 and not is_there(s3, bucket)
 
 
 @pytest.mark.parametrize(("low", "high", "status"), [(0, 5, 400), (100, 200, 400), (0, 50, 204)])
-def test_the_size_of_the_file_is_held(node, s3, bucket, low, high, status):
+def test_content_length_range_is_enforced(node, s3, bucket, low, high, status):
     form = old_form(bucket, ["content-length-range", low, high])
     assert post(f"{node.url}/{bucket}", form).status_code == status
     assert is_there(s3, bucket) is (status == 204)
 
 
-def test_the_answer_is_the_one_that_was_asked_for(node, s3, bucket):
+def test_success_action_fields_select_status_and_redirect(node, s3, bucket):
     any_status = ["starts-with", "$success_action_status", ""]
     form = old_form(bucket, any_status, success_action_status="201")
     answer = post(f"{node.url}/{bucket}", form)
@@ -210,14 +210,14 @@ def test_the_answer_is_the_one_that_was_asked_for(node, s3, bucket):
     assert answer.headers["Location"].startswith(f"{target}&bucket={bucket}&key=posted&etag=%22")
 
 
-def test_a_form_without_policy_is_anonymous(node, s3, bucket):
+def test_form_without_policy_is_anonymous(node, s3, bucket):
     assert post(f"{node.url}/{bucket}", {"key": "posted"}).status_code == 403
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     assert post(f"{node.url}/{bucket}", {"key": "posted"}).status_code == 204
     assert is_there(s3, bucket)
 
 
-def test_tags_and_checksums_stand_in_fields(node, s3, bucket):
+def test_tagging_and_checksum_fields_are_applied(node, s3, bucket):
     tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"
     digest = base64.b64encode(hashlib.sha256(BODY).digest()).decode()
     conditions = (["starts-with", "$tagging", ""], ["starts-with", "$x-amz-checksum-sha256", ""])
@@ -230,7 +230,7 @@ def test_tags_and_checksums_stand_in_fields(node, s3, bucket):
     assert "<Code>BadDigest</Code>" in answer.text
 
 
-def test_a_chunked_body_is_read_too(node, s3, bucket):
+def test_chunked_form_body_is_accepted(node, s3, bucket):
     boundary = uuid.uuid4().hex
     parts = [
         f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'.encode()
@@ -248,12 +248,12 @@ def test_a_chunked_body_is_read_too(node, s3, bucket):
     assert is_there(s3, bucket)
 
 
-def test_a_post_without_a_form_is_refused(node, bucket):
+def test_post_without_a_form_is_refused(node, bucket):
     answer = requests.post(f"{node.url}/{bucket}", data=b"x", timeout=10)
     assert answer.status_code == 412 and "<Code>PreconditionFailed</Code>" in answer.text
 
 
-def test_strangers_with_slow_forms_leave_room_for_others(node, s3, bucket):
+def test_slow_anonymous_forms_do_not_block_other_requests(node, s3, bucket):
     head = (
         f"POST /{bucket} HTTP/1.1\r\nHost: a\r\nContent-Length: 5000\r\n"
         "Content-Type: multipart/form-data; boundary=b\r\n\r\n--b\r\n"

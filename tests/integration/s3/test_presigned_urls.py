@@ -1,4 +1,4 @@
-"""Presigned URLs as clients make them by default, and what somebody could change in them."""
+"""Presigned URLs as clients create them by default, and tampering with them."""
 
 import base64
 import hashlib
@@ -79,7 +79,7 @@ def code_of(answer):
     return answer.status_code, found[1] if found else ""
 
 
-def test_a_url_reads_an_object_and_names_its_headers(s3, bucket, signer):
+def test_presigned_get_applies_response_header_overrides(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key=ODD_KEY, Body=BODY)
     wanted = {"ResponseContentType": "text/x; a=1+1", "ResponseCacheControl": "no-store"}
@@ -93,7 +93,7 @@ def test_a_url_reads_an_object_and_names_its_headers(s3, bucket, signer):
     assert use("GET", sign("get_object", Key=ODD_KEY)).status_code == 404
 
 
-def test_a_url_writes_what_its_signer_asked_for(s3, bucket, signer):
+def test_presigned_put_applies_signed_headers(s3, bucket, signer):
     sign, use = signer
     asked = {"ContentType": "text/x", "Metadata": {"a": "b c"}, "Tagging": "x=1"}
     url = sign("put_object", Key="k", ContentMD5=MD5, ACL="public-read", **asked)
@@ -111,14 +111,14 @@ def test_a_url_writes_what_its_signer_asked_for(s3, bucket, signer):
     assert "<StringToSign>PUT\n" in refused.text
 
 
-def test_a_url_may_be_bound_to_an_empty_body(signer):
+def test_presigned_put_enforces_checksum_of_empty_body(signer):
     sign, use = signer
     url = sign("put_object", Key="k", ChecksumCRC32="AAAAAA==")
     assert code_of(use("PUT", url, data=BODY)) == (400, "BadDigest")
     assert use("PUT", url, data=b"").status_code == 200
 
 
-def test_a_url_copies_and_uploads_parts(s3, bucket, signer):
+def test_presigned_url_copies_and_uploads_parts(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     url = sign("copy_object", Key="copy", CopySource={"Bucket": bucket, "Key": "k"})
@@ -147,7 +147,7 @@ def test_a_url_copies_and_uploads_parts(s3, bucket, signer):
         (lambda url: url + "&X-Amz-Signature=" + "0" * 64, "InvalidArgument"),
     ],
 )
-def test_a_url_that_was_changed_is_refused(s3, bucket, signer, change, code):
+def test_tampered_presigned_url_is_refused(s3, bucket, signer, change, code):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     url = sign("get_object", Key="k", ResponseCacheControl="no-store")
@@ -161,7 +161,7 @@ def test_a_url_that_was_changed_is_refused(s3, bucket, signer, change, code):
     assert use("GET", url).content == BODY
 
 
-def test_a_url_is_refused_after_its_time(s3, bucket, signer):
+def test_expired_presigned_url_is_refused(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     answer = use("GET", sign("get_object", expires=-1, Key="k"))
@@ -170,14 +170,14 @@ def test_a_url_is_refused_after_its_time(s3, bucket, signer):
     assert "<ServerTime>" in answer.text
 
 
-def test_what_version_2_does_not_cover_needs_version_4(s3, bucket, signer):
+def test_subresource_not_signed_by_v2_requires_v4(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     answer = use("GET", sign("get_object_retention", Key="k"))
     assert code_of(answer) == (400, "InvalidRequest") and "s3v4" in answer.text
 
 
-def test_a_bucket_can_refuse_version_2_by_its_policy(node, s3, bucket, signer):
+def test_bucket_policy_can_deny_signature_v2(node, s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     statement = {
@@ -194,7 +194,7 @@ def test_a_bucket_can_refuse_version_2_by_its_policy(node, s3, bucket, signer):
     assert requests.get(url, timeout=20).content == BODY
 
 
-def test_an_empty_authorization_header_is_no_second_signature(s3, bucket, signer):
+def test_empty_authorization_header_is_ignored(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     url = sign("get_object", Key="k")
@@ -210,7 +210,7 @@ def _program(name):
     return found
 
 
-def test_the_aws_command_line_makes_urls_without_settings(node, s3, bucket, tmp_path):
+def test_aws_cli_presign_works_with_default_settings(node, s3, bucket, tmp_path):
     s3.put_object(Bucket=bucket, Key="a b", Body=BODY)
     env = {name: text for name, text in os.environ.items() if not name.startswith("AWS_")} | {
         "AWS_ACCESS_KEY_ID": ACCESS_KEY,
@@ -225,7 +225,7 @@ def test_the_aws_command_line_makes_urls_without_settings(node, s3, bucket, tmp_
 
 
 @pytest.mark.django_db
-def test_such_urls_can_be_switched_off(settings, tmp_path):
+def test_signature_v2_urls_can_be_disabled(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path
     identity.ensure()
     target = f"/b/k?AWSAccessKeyId=AK&Signature=c2ln&Expires={int(time.time()) + 60}"
@@ -237,7 +237,7 @@ def test_such_urls_can_be_switched_off(settings, tmp_path):
     assert b"InvalidAccessKeyId" in endpoint(RequestFactory().get(target, RAW_URI=target)).content
 
 
-def test_version_4_carries_headers_too(node, s3, bucket):
+def test_v4_query_parameters_are_applied_as_headers(node, s3, bucket):
     asked = {"x-amz-meta-a": "b c", "x-amz-acl": "public-read"}
     # The AWS SDK for JavaScript signs the checksum of nothing when it does not know the body.
     of_nothing = {"x-amz-checksum-crc32": "AAAAAA==", "x-amz-sdk-checksum-algorithm": "CRC32"}

@@ -1,4 +1,4 @@
-"""What a client reads from answers: ranges, conditions and times."""
+"""Read responses: ranges, conditional requests and timestamps."""
 
 import socket
 
@@ -24,7 +24,7 @@ def ask(node, bucket, *, method="GET", key="k", query=None, **headers):
     return answer.status, {name.lower(): value for name, _, value in lines}, answer.body
 
 
-def test_a_download_is_resumed_only_while_the_object_is_the_same(node, s3, bucket, etag):
+def test_if_range_resumes_only_unchanged_object(node, s3, bucket, etag):
     status, headers, rest = ask(node, bucket, range="bytes=5-", if_range=etag)
     assert (status, rest) == (206, BODY[5:])
     date = headers["last-modified"]
@@ -40,7 +40,7 @@ def test_a_download_is_resumed_only_while_the_object_is_the_same(node, s3, bucke
     assert ask(node, bucket, method="HEAD", range="bytes=5-", if_range=old)[0] == 200
 
 
-def test_a_head_tells_no_length_of_a_body_that_was_not_made(node, bucket):
+def test_head_of_bucket_or_missing_key_omits_content_length(node, bucket):
     for name, status in ((bucket, 200), (f"{bucket}/none", 404), ("no-such-bucket", 404)):
         answer = send(node, Signed(f"/{name}", "HEAD").sign(), framing="")
         assert (answer.status, answer.body) == (status, b"")
@@ -48,7 +48,7 @@ def test_a_head_tells_no_length_of_a_body_that_was_not_made(node, bucket):
         assert "x-amz-request-id" in answer.headers
 
 
-def test_an_old_client_is_answered(node, bucket, etag):
+def test_http_1_0_client_is_served(node, bucket, etag):
     for method, body in (("GET", BODY), ("HEAD", b"")):
         request = Signed(f"/{bucket}/k", method).sign().head().replace(b"HTTP/1.1", b"HTTP/1.0")
         with socket.create_connection(("127.0.0.1", node.port), timeout=20) as sock:
@@ -60,31 +60,31 @@ def test_an_old_client_is_answered(node, bucket, etag):
         assert b"Content-Length: %d" % len(BODY) in head
 
 
-def test_what_cannot_be_asked_for_says_what_can(node):
+def test_unsupported_method_returns_405_with_allow_header(node):
     answer = send(node, Signed("/", "POST").sign())
     assert answer.status == 405
     assert "Allow: GET" in answer.headers
 
 
-def test_several_ranges_are_answered_with_the_whole_object(node, bucket, etag):
+def test_multiple_ranges_return_whole_object(node, bucket, etag):
     status, headers, body = ask(node, bucket, range="bytes=0-1,5-6")
     assert (status, body, headers["accept-ranges"]) == (200, BODY, "bytes")
 
 
-def test_a_range_behind_the_end_is_told_the_size(node, bucket, etag):
+def test_range_past_end_returns_416_with_object_size(node, bucket, etag):
     for method in ("GET", "HEAD"):
         status, headers, body = ask(node, bucket, method=method, range="bytes=30000-")
         assert (status, headers["content-range"]) == (416, f"bytes */{len(BODY)}")
         assert (b"InvalidRange" in body) == (method == "GET")
 
 
-def test_a_head_describes_the_range_that_a_get_would_send(node, bucket, etag):
+def test_head_with_range_returns_206_and_content_range(node, bucket, etag):
     status, headers, body = ask(node, bucket, method="HEAD", range="bytes=-10")
     assert (status, headers["content-length"], body) == (206, "10", b"")
     assert headers["content-range"] == f"bytes {len(BODY) - 10}-{len(BODY) - 1}/{len(BODY)}"
 
 
-def test_ranges_of_an_empty_object(node, s3, bucket):
+def test_empty_object_refuses_offset_range_but_serves_suffix_range(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     assert ask(node, bucket, range="bytes=0-")[:2][0] == 416
     status, headers, body = ask(node, bucket, range="bytes=-5")
@@ -95,11 +95,11 @@ def test_ranges_of_an_empty_object(node, s3, bucket):
 @pytest.mark.parametrize(
     ("number", "status"), [("0", 400), ("x", 400), ("10001", 400), ("9" * 5000, 400), ("2", 416)]
 )
-def test_a_part_that_cannot_be_is_refused(node, bucket, etag, number, status):
+def test_get_with_invalid_part_number_is_refused(node, bucket, etag, number, status):
     assert ask(node, bucket, query={"partNumber": number})[0] == status
 
 
-def test_an_empty_part_is_empty(node, s3, bucket):
+def test_get_of_empty_part_returns_empty_body(node, s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     upload = s3.create_multipart_upload(**named)["UploadId"]
     parts = []
@@ -111,7 +111,7 @@ def test_an_empty_part_is_empty(node, s3, bucket):
     assert (status, headers["x-amz-mp-parts-count"], body) == (200, "2", b"")
 
 
-def test_an_unchanged_object_renews_what_a_cache_has(node, bucket, etag):
+def test_not_modified_response_includes_cache_headers(node, bucket, etag):
     _, whole, _ = ask(node, bucket)
     status, headers, body = ask(node, bucket, if_none_match=etag, range="bytes=90000-")
     assert (status, body) == (304, b"")
@@ -121,7 +121,7 @@ def test_an_unchanged_object_renews_what_a_cache_has(node, bucket, etag):
     assert not {"content-type", "content-length", "content-range"} & headers.keys()
 
 
-def test_a_condition_that_does_not_hold_is_named(node, bucket, etag):
+def test_precondition_failure_names_failed_condition(node, bucket, etag):
     status, _, body = ask(node, bucket, if_unmodified_since="Mon Jan 12 03:04:05 2015")
     assert status == 412
     assert b"<Condition>If-Unmodified-Since</Condition>" in body
@@ -131,11 +131,11 @@ def test_a_condition_that_does_not_hold_is_named(node, bucket, etag):
     "name", ["if-modified-since", "if-unmodified-since", "if-range", "range", "if-none-match"]
 )
 @pytest.mark.parametrize("value", ["Fri, 02 Jan 99999999999999 03:04:05 GMT", '\xff,"', "="])
-def test_headers_that_make_no_sense_are_ignored(node, bucket, etag, name, value):
+def test_malformed_range_and_conditional_headers_are_ignored(node, bucket, etag, name, value):
     assert ask(node, bucket, **{name: value})[0] == 200
 
 
-def test_an_object_has_one_time_everywhere(s3, bucket):
+def test_last_modified_is_consistent_across_operations(s3, bucket):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     named = {"Bucket": bucket, "Key": "k"}
     s3.put_object(**named, Body=b"x")
@@ -152,7 +152,7 @@ def test_an_object_has_one_time_everywhere(s3, bucket):
     assert unchanged.value.response["Error"]["Code"] == "304"
 
 
-def test_all_times_are_whole_seconds(s3, bucket):
+def test_timestamps_are_whole_seconds(s3, bucket):
     named = {"Bucket": bucket, "Key": "k"}
     upload = s3.create_multipart_upload(**named)["UploadId"]
     s3.upload_part(**named, UploadId=upload, PartNumber=1, Body=b"x")
@@ -173,7 +173,7 @@ LISTINGS = {
 
 
 @pytest.mark.parametrize("name", LISTINGS)
-def test_numbers_of_listings_are_numbers(node, s3, bucket, name):
+def test_numeric_listing_parameters_are_validated(node, s3, bucket, name):
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     named = {"Bucket": bucket, "Key": "k"}
     upload = s3.create_multipart_upload(**named)["UploadId"]
@@ -193,12 +193,12 @@ def test_numbers_of_listings_are_numbers(node, s3, bucket, name):
 
 
 @pytest.mark.parametrize("number", ["0", "-1", "10001", "x", "9" * 5000])
-def test_a_page_of_buckets_has_one_at_least(node, bucket, number):
+def test_invalid_max_buckets_is_refused(node, bucket, number):
     answer = send(node, Signed("/", "GET", query={"max-buckets": number}).sign(), framing="")
     assert (answer.status, answer.code) == (400, "InvalidArgument")
 
 
-def test_buckets_are_listed_by_region(s3, bucket):
+def test_list_buckets_filters_by_region(s3, bucket):
     here = s3.list_buckets(BucketRegion="us-east-1")["Buckets"]
     assert bucket in [one["Name"] for one in here]
     assert not s3.list_buckets(BucketRegion="eu-west-1").get("Buckets")
@@ -206,7 +206,7 @@ def test_buckets_are_listed_by_region(s3, bucket):
     assert one[0]["BucketRegion"] == "us-east-1"
 
 
-def test_numbers_of_attributes_are_numbers(node, bucket, etag):
+def test_get_attributes_refuses_invalid_max_parts(node, bucket, etag):
     for wrong in ("-1", "x", "9" * 5000):
         headers = {"x-amz-object-attributes": "ObjectParts", "x-amz-max-parts": wrong}
         assert ask(node, bucket, query={"attributes": ""}, **headers)[0] == 400

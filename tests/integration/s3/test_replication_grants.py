@@ -120,7 +120,7 @@ def stored_rules():
     }
 
 
-def test_an_account_names_only_granted_regions_and_learns_nothing_of_others(alice):
+def test_ungranted_and_unknown_regions_return_same_error(alice):
     errors = [put(alice, rule(place)) for place in ("eu/app", "cloud/app", "nowhere/app", "app")]
     assert errors[0]["Code"] == DENIED and errors == [errors[0]] * 4
     services.grant(account="alice", region="eu")
@@ -132,7 +132,7 @@ def test_an_account_names_only_granted_regions_and_learns_nothing_of_others(alic
     assert stored_rules() == {"app:copy": ("eu", "app", True)}, "a refused document changes nothing"
 
 
-def test_revoking_turns_off_the_accounts_own_rules_only(alice):
+def test_revoking_grant_disables_only_rules_of_that_account(alice):
     services.grant(account="alice", region="eu")
     put(alice, rule("eu/app"))
     admins_rule(priority=2)
@@ -142,7 +142,7 @@ def test_revoking_turns_off_the_accounts_own_rules_only(alice):
     assert put(alice, *(one | {"Status": "Enabled"} for one in read(alice)))["Code"] == DENIED
 
 
-def test_an_admins_rule_can_be_kept_or_turned_off_but_not_redirected(alice):
+def test_account_can_keep_or_disable_but_not_redirect_admin_rule(alice):
     admins_rule(forwards=True)
     [shown] = read(alice)
     assert put(alice, shown) is None
@@ -156,7 +156,7 @@ def test_an_admins_rule_can_be_kept_or_turned_off_but_not_redirected(alice):
     assert not BucketReplicationConfig.objects.get().forwards
 
 
-def test_at_an_endpoint_an_account_gets_new_and_listed_buckets_only(alice, cloud):
+def test_endpoint_grant_covers_only_new_and_listed_buckets(alice, cloud):
     bob = account("bob", "files")
     connect("cloud-again")
     services.grant(account="alice", region="cloud")
@@ -177,7 +177,7 @@ def test_at_an_endpoint_an_account_gets_new_and_listed_buckets_only(alice, cloud
     assert put(bob, rule("cloud/company-new"), bucket="files")["Code"] == DENIED
 
 
-def test_of_two_requests_for_one_new_bucket_the_later_is_refused(alice, monkeypatch):
+def test_second_concurrent_claim_of_destination_bucket_is_refused(alice, monkeypatch):
     bob = account("bob", "files")
     for name in ("alice", "bob"):
         services.grant(account=name, region="cloud")
@@ -193,7 +193,7 @@ def test_of_two_requests_for_one_new_bucket_the_later_is_refused(alice, monkeypa
     assert stored_rules() == {"files:copy": ("cloud", "fresh", True)}
 
 
-def test_a_bucket_that_two_nodes_gave_away_stays_with_the_first_account(alice):
+def test_bucket_claimed_on_two_nodes_stays_with_first_account(alice):
     bob = account("bob", "files")
     for name in ("alice", "bob"):
         services.grant(account=name, region="cloud")
@@ -221,7 +221,7 @@ def policy(*more):
     return json.dumps({"Version": "2012-10-17", "Statement": [*own, *more]})
 
 
-def test_a_users_key_needs_rights_on_the_destination(alice):
+def test_user_needs_permissions_on_destination_bucket(alice):
     services.grant(account="alice", region="eu")
     user = users.create_user(user_id="ci", account_id="alice")
     users.put_user_policy(user, "one", policy())
@@ -251,7 +251,7 @@ def test_a_users_key_needs_rights_on_the_destination(alice):
         ({"Condition": {"StringNotLike": {"aws:Referer": "https://example.com/*"}}}, False),
     ],
 )
-def test_a_user_cannot_copy_what_the_buckets_policy_hides_from_it(alice, denied, is_refused):
+def test_user_cannot_replicate_keys_denied_by_bucket_policy(alice, denied, is_refused):
     services.grant(account="alice", region="eu")
     user = users.create_user(user_id="ci", account_id="alice")
     users.put_user_policy(user, "one", policy(statement("s3:*", "mine/*")))
@@ -262,7 +262,7 @@ def test_a_user_cannot_copy_what_the_buckets_policy_hides_from_it(alice, denied,
     assert put(client, rule("eu/mine", Filter={"Prefix": "public/"})) is None
 
 
-def test_a_pattern_does_not_grant_the_bucket_of_the_body_store(alice, settings):
+def test_wildcard_grant_excludes_body_store_bucket(alice, settings):
     services.grant(account="alice", region="cloud", buckets=["*"])
     settings.RS3GW_BODY_ENDPOINT = SimpleNamespace(url="http://127.0.0.1:9", bucket="bodies")
     assert put(alice, rule("cloud/bodies"))["Code"] == DENIED
@@ -280,7 +280,7 @@ def test_another_account_cannot_use_the_owners_grant(alice):
     assert put(bob, *read(bob)) is None
 
 
-def test_a_new_owner_of_a_buckets_name_leaves_the_former_rules_alone(alice):
+def test_new_owner_of_bucket_name_cannot_change_former_owners_rules(alice):
     services.grant(account="alice", region="eu")
     put(alice, rule("eu/of-alice"))
     alice.delete_bucket(Bucket="app")
@@ -293,7 +293,7 @@ def test_a_new_owner_of_a_buckets_name_leaves_the_former_rules_alone(alice):
 
 
 @pytest.mark.parametrize("is_by_register", [False, True])
-def test_a_grant_ends_with_its_account_and_with_its_region(alice, is_by_register):
+def test_grant_is_removed_with_its_account_or_region(alice, is_by_register):
     carol = users.create_user(user_id="carol")
     services.grant(account="carol", region="eu")
     services.grant(account="alice", region="cloud")
@@ -312,7 +312,7 @@ def test_a_grant_ends_with_its_account_and_with_its_region(alice, is_by_register
     assert not registers.read_all([grant_rows.GRANT_SCOPE, grant_rows.CLAIM_SCOPE])
 
 
-def test_a_rule_and_a_storage_class_never_share_a_bucket(alice):
+def test_rule_and_a_storage_class_never_share_a_bucket(alice):
     admins_rule("cloud", destination_bucket="copies")
     with pytest.raises(ControlError, match="The rule by-admin copies to copies"):
         classes.create({"name": "COLD", "endpoint": "cloud", "bucket": "copies"}, author="")
@@ -328,7 +328,7 @@ def save_like_an_earlier_release(name="app:copy", region="cloud", destination="c
     put_register(scope="rule", name=name, value=value | {"places_since_ms": now_ms})
 
 
-def test_the_upgrade_grants_what_rules_use_once_all_members_know_grants(alice, monkeypatch):
+def test_upgrade_replicates_derived_grants_once_all_members_support_them(alice, monkeypatch):
     older = ["node-2"]
     monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
     save_like_an_earlier_release()
@@ -346,7 +346,7 @@ def test_the_upgrade_grants_what_rules_use_once_all_members_know_grants(alice, m
     assert registers.read(grant_rows.GRANT_SCOPE, "cloud/alice")["buckets"] == ["company-backups"]
 
 
-def test_the_upgrade_never_undoes_a_revocation(alice):
+def test_upgrade_never_undoes_a_revocation(alice):
     save_like_an_earlier_release()
     late = grant_rows.value_of(services.get(account="alice", region="cloud"))
     services.revoke(account="alice", region="cloud", keeps_rules=True)
@@ -357,7 +357,7 @@ def test_the_upgrade_never_undoes_a_revocation(alice):
     assert not grant_rows.grants()
 
 
-def test_the_upgrade_check_names_rules_that_are_no_longer_allowed(alice):
+def test_upgrade_check_reports_rules_that_are_no_longer_allowed(alice):
     StorageClass.objects.create(uid="1", name="COLD", endpoint="cloud", bucket="cold")
     save_like_an_earlier_release(destination="cold")
     [check] = upgrade_rules.checks()

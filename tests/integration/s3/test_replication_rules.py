@@ -1,4 +1,4 @@
-"""Rules of replication by S3's documents: the same rows as those of the admin and of REST."""
+"""Replication rules set through S3 are the same rows as those of the admin and the REST API."""
 
 import pytest
 from botocore.exceptions import ClientError
@@ -86,7 +86,7 @@ FULL = rule(
 )
 
 
-def test_what_is_put_comes_back_and_is_a_rule_like_any_other(s3):
+def test_replication_configuration_round_trips_and_creates_rules(s3):
     second = rule(Destination={"Bucket": "arn:aws:s3:::copies"})
     put(s3, FULL, second)
     assert read(s3) == {"Role": ROLE, "Rules": [FULL, second]}
@@ -97,14 +97,14 @@ def test_what_is_put_comes_back_and_is_a_rule_like_any_other(s3):
     assert row.storage_class == "STANDARD_IA"
 
 
-def test_no_client_replicates_into_the_bucket_of_a_storage_class(s3):
+def test_replication_into_storage_class_bucket_is_refused(s3):
     StorageClass.objects.create(uid="1", name="COLD", endpoint="eu-west-1", bucket="old-objects")
     code, message = refusal(put, s3, rule(Destination={"Bucket": "arn:aws:s3:::old-objects"}))
     assert (code, "storage class" in message) == ("InvalidRequest", True)
     assert not BucketReplicationConfig.objects.exists()
 
 
-def test_a_rule_of_the_first_version_stays_one(s3):
+def test_v1_schema_rule_is_returned_as_v1(s3):
     first = {
         "ID": "old",
         "Prefix": "logs/",
@@ -117,7 +117,7 @@ def test_a_rule_of_the_first_version_stays_one(s3):
     assert row.delete_markers and row.to_rule().filter.matches("logs/1", {})
 
 
-def test_a_rule_of_the_admin_is_shown_and_what_no_document_says_survives(s3):
+def test_admin_only_rule_options_survive_get_and_put(s3):
     region = add_region("ap-south-1")
     native = {"compression": False, "bandwidth_bytes_per_second": 5000, "rpo_seconds": 90}
     region_writes.save_rule(name="by-hand", bucket="photos", region=region, **native)
@@ -136,7 +136,7 @@ def test_a_rule_of_the_admin_is_shown_and_what_no_document_says_survives(s3):
     assert {name: getattr(row, name) for name in native} == native
 
 
-def test_a_filter_that_no_document_can_say_is_not_weakened(s3):
+def test_filter_not_expressible_in_xml_survives_get_and_put(s3):
     parts = [ReplicationFilter.prefix("a/"), ReplicationFilter.prefix("b/")]
     wanted = ReplicationFilter.and_([ReplicationFilter.prefix("a/x"), *parts])
     region = BucketReplicationConfig._meta.get_field("region").related_model.objects.get()
@@ -148,7 +148,7 @@ def test_a_filter_that_no_document_can_say_is_not_weakened(s3):
     assert (row.filter, row.priority) == (wanted, 3)
 
 
-def test_a_change_in_the_admin_shows_in_the_document(s3):
+def test_admin_change_appears_in_get_bucket_replication(s3):
     put(s3, FULL)
     row = BucketReplicationConfig.objects.select_related("region").get()
     options = {"priority": 9, "rpo_seconds": 60, "filter": ReplicationFilter.prefix("b/")}
@@ -158,7 +158,7 @@ def test_a_change_in_the_admin_shows_in_the_document(s3):
     assert shown["Destination"]["Metrics"]["EventThreshold"]["Minutes"] == 1
 
 
-def test_a_document_replaces_all_rules_and_deleting_it_deletes_them(s3):
+def test_put_replaces_and_delete_removes_all_rules(s3):
     put(s3, rule("one"), rule("two", Priority=2))
     put(s3, rule("two", Priority=2))
     assert BucketReplicationConfig.objects.get().name == "photos:two"
@@ -182,12 +182,12 @@ def test_all_rules_to_a_region_can_move_to_another_bucket_at_once(s3):
     assert code == "InvalidRequest" and "must have the same destination bucket" in message
 
 
-def test_a_rule_without_an_id_gets_one(s3):
+def test_rule_without_an_id_gets_one(s3):
     put(s3, {name: value for name, value in rule().items() if name != "ID"})
     assert read(s3)["Rules"][0]["ID"]
 
 
-def test_where_several_regions_are_known_the_arn_names_one(s3):
+def test_destination_arn_must_name_region_if_several_exist(s3):
     add_region("ap-south-1")
     code, message = refusal(put, s3, rule())
     assert code == "InvalidRequest" and "arn:aws:s3:REGION::photos" in message
@@ -212,27 +212,27 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("rules", "code", "message"), REFUSED)
-def test_what_amazon_refuses_is_refused(s3, rules, code, message):
+def test_configuration_invalid_at_aws_is_refused(s3, rules, code, message):
     found = refusal(put, s3, *rules)
     assert found[0] == code and message in found[1]
     assert not BucketReplicationConfig.objects.exists()
 
 
 @pytest.mark.parametrize("name", ["Priority", "DeleteMarkerReplication"])
-def test_a_filter_asks_for_the_other_words_of_its_version(s3, name):
+def test_rule_with_filter_requires_other_v2_elements(s3, name):
     lacking = {key: value for key, value in rule().items() if key != name}
     code, message = refusal(put, s3, lacking)
     assert code == "InvalidRequest"
     assert message.startswith(f"{name} must be specified for this version")
 
 
-def test_a_bucket_without_versions_is_not_replicated_by_a_document(s3, photos):
+def test_put_replication_requires_versioning(s3, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Suspended")
     code, message = refusal(put, s3, rule())
     assert code == "InvalidRequest" and "Versioning must be 'Enabled'" in message
 
 
-def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_deleted(s3):
+def test_versioning_cannot_be_suspended_while_rules_exist(s3):
     suspended = {"Bucket": "photos", "VersioningConfiguration": {"Status": "Suspended"}}
     put(s3, rule())
     code, message = refusal(s3.put_bucket_versioning, **suspended)
@@ -242,7 +242,7 @@ def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_deleted(s3):
     s3.put_bucket_versioning(**suspended)
 
 
-def test_a_rule_for_a_bucket_that_never_kept_versions_stands_in_nobodys_way(s3):
+def test_rule_on_unversioned_bucket_does_not_block_versioning_changes(s3):
     bucket_writes.create_bucket(name="plain")
     region_writes.save_rule(name="plain", bucket="plain", region=ReplicationRegion.objects.get())
     for status in ("Suspended", "Enabled"):

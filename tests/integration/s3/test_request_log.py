@@ -1,4 +1,4 @@
-"""What the log of a node tells of a request, by the id that its client was told."""
+"""A node's log line for a request, found by the request ID that the client received."""
 
 import re
 
@@ -22,7 +22,7 @@ def line_of(node, request_id):
     return line
 
 
-def test_a_write_is_found_with_its_change_by_the_id_that_the_client_has(node, s3, bucket):
+def test_write_is_logged_with_request_id_and_change_id(node, s3, bucket):
     answer = s3.put_object(Bucket=bucket, Key="a b\n", Body=b"12345")["ResponseMetadata"]
     line = line_of(node, answer["RequestId"])
     dot = answer["HTTPHeaders"]["x-rs3gw-after"].replace(":", ".")
@@ -31,14 +31,14 @@ def test_a_write_is_found_with_its_change_by_the_id_that_the_client_has(node, s3
     assert re.search(r"duration_ms=\d+\.\d", line)
 
 
-def test_a_refused_write_says_why(node, s3, bucket):
+def test_refused_write_is_logged_with_error_code(node, s3, bucket):
     with pytest.raises(ClientError) as refused:
         s3.put_object(Bucket=f"{bucket}-not-there", Key="a", Body=b"")
     line = line_of(node, refused.value.response["ResponseMetadata"]["RequestId"])
     assert "status=404" in line and "error=NoSuchBucket" in line and "dots=" not in line
 
 
-def test_a_link_of_a_client_is_not_in_the_log(node, s3, bucket):
+def test_presigned_url_signature_is_not_logged(node, s3, bucket):
     url = s3.generate_presigned_url("put_object", Params={"Bucket": bucket, "Key": "a"})
     answer = requests.put(url, data=b"1", timeout=10)
     assert "access_key=RSTEST" in line_of(node, answer.headers["x-amz-request-id"])
@@ -58,12 +58,12 @@ def test_a_link_of_a_client_is_not_in_the_log(node, s3, bucket):
         ("all", 200, False, True),
     ],
 )
-def test_the_setting_says_which_requests_get_a_line(settings, wanted, status, is_change, has_line):
+def test_access_log_setting_selects_logged_requests(settings, wanted, status, is_change, has_line):
     settings.RS3GW_ACCESS_LOG = wanted
     assert access_log.is_wanted(status, is_change=is_change) is has_line
 
 
-def test_a_node_that_fails_all_the_time_does_not_fill_its_disk(settings, monkeypatch):
+def test_logging_of_failed_requests_is_rate_limited(settings, monkeypatch):
     monkeypatch.setattr(access_log.clock, "monotonic", lambda: 7.0)
     written = [access_log.is_wanted(503, is_change=True) for _ in range(1000)]
     assert sum(written) == access_log.FAILURES_PER_SECOND

@@ -1,4 +1,4 @@
-"""Requests in the forms that SDKs in other languages give them without being asked to."""
+"""Requests as SDKs for other languages send them by default."""
 
 import base64
 import hashlib
@@ -85,7 +85,7 @@ def complete(node, bucket, query, document=None, headers=()):
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_the_requests_of_a_client_are_served(node, s3, bucket, client):
+def test_typical_requests_of_each_sdk_are_served(node, s3, bucket, client):
     always, with_bytes = CLIENTS[client]
 
     def call(operation, method, key, body=b"", *, query=(), headers=()):
@@ -129,7 +129,7 @@ def as_minio_go(body):
         pytest.param(UNSIGNED_TRAILER, "length", {}, as_minio_go, id="minio-go over TLS"),
     ],
 )
-def test_the_chunks_of_a_client_are_read(node, s3, bucket, payload, framing, coding, change):
+def test_chunked_upload_of_each_sdk_is_accepted(node, s3, bucket, payload, framing, coding, change):
     trailers = [] if payload == SIGNED else [("x-amz-checksum-crc32", CRC32)]
     headers = coding | ({"x-amz-trailer": "x-amz-checksum-crc32"} if trailers else {})
     headers["x-amz-decoded-content-length"] = str(len(BODY))
@@ -148,7 +148,7 @@ def test_the_chunks_of_a_client_are_read(node, s3, bucket, payload, framing, cod
         pytest.param(["gzip", "aws-chunked"], id="Go 2 and Rust, in two lines"),
     ],
 )
-def test_the_encoding_of_a_program_is_stored_without_that_of_its_sdk(node, s3, bucket, lines):
+def test_aws_chunked_is_stripped_from_stored_content_encoding(node, s3, bucket, lines):
     headers = {
         "content-encoding": ",".join(lines),
         "x-amz-decoded-content-length": str(len(BODY)),
@@ -161,14 +161,14 @@ def test_the_encoding_of_a_program_is_stored_without_that_of_its_sdk(node, s3, b
     assert s3.head_object(Bucket=bucket, Key="k")["ContentEncoding"] == "gzip"
 
 
-def test_rust_may_write_sizes_in_capitals_and_leave_out_the_trailer(node, s3, bucket):
+def test_rust_sdk_uppercase_chunk_size_without_trailer_is_accepted(node, s3, bucket):
     headers = {"content-encoding": "aws-chunked", "x-amz-decoded-content-length": "10"}
     request = Signed(f"/{bucket}/k", headers=headers, payload=UNSIGNED_TRAILER).sign()
     assert send(node, request, b"A\r\n0123456789\r\n0\r\n\r\n").status == 200
     assert stored(s3, bucket) == b"0123456789"
 
 
-def test_an_empty_body_that_the_sdk_for_cpp_ends_twice_is_read(node, s3, bucket):
+def test_cpp_sdk_empty_body_with_two_final_chunks_is_accepted(node, s3, bucket):
     headers = {"x-amz-decoded-content-length": "0", "x-amz-trailer": "x-amz-checksum-crc32"}
     request = Signed(f"/{bucket}/k", headers=headers, payload=UNSIGNED_TRAILER).sign()
     body = b"0\r\n\r\n" + Chunks().body(b"", 1, [("x-amz-checksum-crc32", "AAAAAA==")])
@@ -188,7 +188,7 @@ def test_an_empty_body_that_the_sdk_for_cpp_ends_twice_is_read(node, s3, bucket)
         pytest.param(completion(ETAG).replace(NAMESPACE.encode(), b""), id=".NET, no namespace"),
     ],
 )
-def test_the_completion_of_a_client_is_read(node, s3, bucket, document):
+def test_completion_xml_of_each_sdk_is_accepted(node, s3, bucket, document):
     assert complete(node, bucket, upload(node, bucket), document).status == 200
     assert stored(s3, bucket) == BODY
 
@@ -203,9 +203,7 @@ def test_the_completion_of_a_client_is_read(node, s3, bucket, document):
         ("sha512", checksum_of("sha512", BODY), "InvalidRequest"),
     ],
 )
-def test_a_completion_may_have_a_checksum_that_was_not_announced(
-    node, bucket, name, declared, code
-):
+def test_completion_may_add_checksum_not_declared_at_initiation(node, bucket, name, declared, code):
     query = upload(node, bucket, part=CHECKED)
     answer = complete(node, bucket, query, headers={f"x-amz-checksum-{name}": declared})
     assert answer.code == code
@@ -219,21 +217,21 @@ def test_a_completion_may_have_a_checksum_that_was_not_announced(
         pytest.param({"x-amz-checksum-algorithm": "CRC32"}, CHECKED, CRC32, id="JavaScript"),
     ],
 )
-def test_an_uploader_may_ask_for_checksums_in_any_step(node, s3, bucket, start, part, named):
+def test_checksums_are_accepted_in_any_multipart_step(node, s3, bucket, start, part, named):
     query = upload(node, bucket, start=start, part=part)
     document = completion(ETAG, named and f"<ChecksumCRC32>{named}</ChecksumCRC32>")
     assert complete(node, bucket, query, document).status == 200
     assert stored(s3, bucket) == BODY
 
 
-def test_java_may_repeat_the_checksum_type_and_name_the_size_at_the_end(node, bucket):
+def test_java_sdk_completion_with_checksum_type_and_size_is_accepted(node, bucket):
     kind = {"x-amz-checksum-type": "FULL_OBJECT"}
     query = upload(node, bucket, start=kind | {"x-amz-checksum-algorithm": "CRC32"}, part=CHECKED)
     whole = kind | {"x-amz-checksum-crc32": CRC32, "x-amz-mp-object-size": str(len(BODY))}
     assert complete(node, bucket, query, headers=whole).element("ChecksumCRC32") == CRC32
 
 
-def test_a_copy_in_parts_may_have_what_java_and_mc_read_from_its_source(node, s3, bucket):
+def test_multipart_copy_accepts_source_headers_sent_by_java_and_mc(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=BODY, ContentType="text/csv", Metadata={"by": "ann"})
     read = {"content-type": "text/csv", "x-amz-meta-by": "ann"}
     started = ask(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=read)
@@ -250,7 +248,7 @@ def test_a_copy_in_parts_may_have_what_java_and_mc_read_from_its_source(node, s3
     assert copy["Body"].read() == BODY
 
 
-def test_a_condition_that_minio_clients_send_only_at_the_start_holds_to_the_end(node, s3, bucket):
+def test_condition_sent_only_at_initiation_is_enforced_at_completion(node, s3, bucket):
     condition = {"if-none-match": "*"}
     first, second = (upload(node, bucket, start=condition) for _ in range(2))
     assert complete(node, bucket, first).status == 200
@@ -259,7 +257,7 @@ def test_a_condition_that_minio_clients_send_only_at_the_start_holds_to_the_end(
     assert third.code == "PreconditionFailed"
 
 
-def test_a_condition_that_the_crt_repeats_in_every_step_is_accepted(node, s3, bucket):
+def test_condition_repeated_in_every_multipart_step_is_accepted(node, s3, bucket):
     condition = {"if-match": s3.put_object(Bucket=bucket, Key="k", Body=b"old")["ETag"]}
     first, second = (upload(node, bucket, start=condition, part=condition) for _ in range(2))
     assert complete(node, bucket, first, headers=condition).status == 200
@@ -268,12 +266,12 @@ def test_a_condition_that_the_crt_repeats_in_every_step_is_accepted(node, s3, bu
     assert stored(s3, bucket) == BODY
 
 
-def test_a_part_may_say_where_in_the_file_it_lies(node, s3, bucket):
+def test_upload_part_accepts_content_range_header(node, s3, bucket):
     query = upload(node, bucket, part={"content-range": "bytes 17-33/51"})
     assert complete(node, bucket, query).status == 200
 
 
-def test_a_copy_ignores_the_checksum_type_that_was_read_from_its_source(node, s3, bucket):
+def test_copy_ignores_checksum_type_header(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=BODY)
     headers = {"x-amz-copy-source": f"{bucket}/a", "x-amz-checksum-type": "FULL_OBJECT"}
     assert ask(node, "PUT", f"/{bucket}/k", headers=headers).status == 200
@@ -281,7 +279,7 @@ def test_a_copy_ignores_the_checksum_type_that_was_read_from_its_source(node, s3
 
 
 @pytest.mark.parametrize("name", ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"])
-def test_a_url_that_javascript_signed_without_a_body_takes_any_body(node, s3, bucket, name):
+def test_javascript_sdk_url_presigned_without_body_accepts_any_body(node, s3, bucket, name):
     def put(signed_for):
         query = {
             "x-amz-sdk-checksum-algorithm": name.upper(),
@@ -296,7 +294,7 @@ def test_a_url_that_javascript_signed_without_a_body_takes_any_body(node, s3, bu
     assert head[f"Checksum{name.upper()}"] == checksum_of(name, BODY)
 
 
-def test_a_presigned_put_may_have_parameters_of_the_program(node, s3, bucket):
+def test_presigned_put_accepts_custom_query_parameters(node, s3, bucket):
     query = {"response-content-type": "application/json", "uploader": "ann"}
     assert send(node, Signed(f"/{bucket}/k", query=query, expires="60").sign(), BODY).status == 200
     assert stored(s3, bucket) == BODY

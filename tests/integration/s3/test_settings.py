@@ -1,4 +1,4 @@
-"""Settings of buckets: access lists, ownership, public access, what is off."""
+"""Bucket settings: ACLs, ownership, public access and disabled features."""
 
 import pytest
 from botocore.exceptions import ClientError
@@ -19,7 +19,7 @@ def permissions(acl):
     )
 
 
-def test_a_new_bucket_is_private(s3, bucket):
+def test_new_bucket_is_private(s3, bucket):
     acl = s3.get_bucket_acl(Bucket=bucket)
     owner = acl["Owner"]["ID"]
     assert permissions(acl) == [(owner, "FULL_CONTROL")]
@@ -27,7 +27,7 @@ def test_a_new_bucket_is_private(s3, bucket):
 
 
 @pytest.mark.parametrize("call", ["bucket", "object"])
-def test_a_canned_list_is_a_list_of_grants(s3, bucket, call):
+def test_canned_acl_expands_to_grants(s3, bucket, call):
     if call == "bucket":
         s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
         acl = s3.get_bucket_acl(Bucket=bucket)
@@ -38,19 +38,19 @@ def test_a_canned_list_is_a_list_of_grants(s3, bucket, call):
     assert permissions(acl) == sorted([(owner, "FULL_CONTROL"), (ALL_USERS, "READ")])
 
 
-def test_the_list_of_an_object_can_be_changed(s3, bucket):
+def test_object_acl_can_be_changed(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"", ACL="public-read")
     s3.put_object_acl(Bucket=bucket, Key="k", ACL="private")
     assert len(s3.get_object_acl(Bucket=bucket, Key="k")["Grants"]) == 1
 
 
-def test_a_bucket_is_made_with_a_list(s3):
+def test_create_bucket_accepts_canned_acl(s3):
     s3.create_bucket(Bucket="made-public", ACL="public-read-write")
     assert len(s3.get_bucket_acl(Bucket="made-public")["Grants"]) == 3
     s3.delete_bucket(Bucket="made-public")
 
 
-def test_where_the_owner_is_enforced_lists_are_refused(s3, bucket):
+def test_bucket_owner_enforced_refuses_acls(s3, bucket):
     controls = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
     assert code_of(s3.get_bucket_ownership_controls, Bucket=bucket) == (
         "OwnershipControlsNotFoundError"
@@ -64,7 +64,7 @@ def test_where_the_owner_is_enforced_lists_are_refused(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", ACL="public-read")
 
 
-def test_a_list_that_grants_to_others_cannot_be_switched_off(s3, bucket):
+def test_bucket_owner_enforced_is_refused_while_acl_grants_to_others(s3, bucket):
     enforced = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
     change = {"Bucket": bucket, "OwnershipControls": enforced}
@@ -81,7 +81,7 @@ def test_a_list_that_grants_to_others_cannot_be_switched_off(s3, bucket):
     s3.delete_bucket(Bucket="enforced")
 
 
-def test_a_bucket_is_public_by_its_list_as_by_its_policy(s3, bucket):
+def test_policy_status_reports_public_acl(s3, bucket):
     def is_public():
         return s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
 
@@ -93,7 +93,7 @@ def test_a_bucket_is_public_by_its_list_as_by_its_policy(s3, bucket):
     assert is_public() is False
 
 
-def test_public_lists_and_policies_can_be_blocked(s3, bucket):
+def test_public_acls_and_policies_can_be_blocked(s3, bucket):
     assert code_of(s3.get_public_access_block, Bucket=bucket) == (
         "NoSuchPublicAccessBlockConfiguration"
     )
@@ -117,7 +117,7 @@ def test_public_lists_and_policies_can_be_blocked(s3, bucket):
     assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"] is True
 
 
-def test_what_is_off_answers_as_it_does_where_it_was_never_set(s3, bucket):
+def test_unset_bucket_features_return_aws_defaults(s3, bucket):
     assert code_of(s3.get_bucket_website, Bucket=bucket) == "NoSuchWebsiteConfiguration"
     assert "LoggingEnabled" not in s3.get_bucket_logging(Bucket=bucket)
     assert "TopicConfigurations" not in s3.get_bucket_notification_configuration(Bucket=bucket)
@@ -125,7 +125,7 @@ def test_what_is_off_answers_as_it_does_where_it_was_never_set(s3, bucket):
     assert s3.get_bucket_request_payment(Bucket=bucket)["Payer"] == "BucketOwner"
 
 
-def test_what_cannot_be_turned_on_is_refused(s3, bucket):
+def test_enabling_unsupported_bucket_feature_returns_not_implemented(s3, bucket):
     payer = {"Payer": "Requester"}
     code = code_of(s3.put_bucket_request_payment, Bucket=bucket, RequestPaymentConfiguration=payer)
     assert code == "NotImplemented"
@@ -136,14 +136,14 @@ def test_what_cannot_be_turned_on_is_refused(s3, bucket):
     assert code == "NotImplemented"
 
 
-def test_grants_to_groups_stand_first(s3, bucket):
+def test_group_grants_are_listed_first(s3, bucket):
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     found = s3.get_bucket_acl(Bucket=bucket)["Grants"]
     assert [grant["Permission"] for grant in found] == ["READ", "WRITE", "FULL_CONTROL"]
     assert found[2]["Grantee"]["Type"] == "CanonicalUser"
 
 
-def test_an_owner_that_grants_nothing_writes_again_after_another_list(s3, bucket):
+def test_empty_acl_denies_owner_writes_until_replaced(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"1")
     owner = s3.get_bucket_acl(Bucket=bucket)["Owner"]
     s3.put_bucket_acl(Bucket=bucket, AccessControlPolicy={"Owner": owner, "Grants": []})

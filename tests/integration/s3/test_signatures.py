@@ -1,4 +1,4 @@
-"""What a node accepts as signed, and what it says of what it does not."""
+"""Which signatures a node accepts, and its errors for the others."""
 
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
@@ -22,7 +22,7 @@ def nothing_is_stored(s3, bucket):
     return "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
-def test_a_signed_request_is_accepted_in_every_form(node, s3, bucket):
+def test_header_and_query_signatures_are_accepted(node, s3, bucket):
     assert put(node, bucket).status == 200
     assert put(node, bucket, payload=sha256(BODY)).status == 200
     assert put(node, bucket, expires="60").status == 200
@@ -31,7 +31,7 @@ def test_a_signed_request_is_accepted_in_every_form(node, s3, bucket):
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == BODY
 
 
-def test_a_link_for_one_body_takes_no_other(node, s3, bucket):
+def test_url_presigned_for_payload_hash_refuses_other_body(node, s3, bucket):
     wanted = sha256(BODY)
     link = {"expires": "60", "payload": wanted, "query": {"X-Amz-Content-Sha256": wanted}}
     request = Signed(f"/{bucket}/k", **link).sign()
@@ -40,13 +40,13 @@ def test_a_link_for_one_body_takes_no_other(node, s3, bucket):
     assert nothing_is_stored(s3, bucket)
 
 
-def test_metadata_may_have_an_underscore(s3, bucket):
+def test_metadata_name_may_contain_underscore(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"", Metadata={"a_b": "1", "a-b": "2"})
     assert s3.head_object(Bucket=bucket, Key="k")["Metadata"] == {"a_b": "1", "a-b": "2"}
 
 
 @pytest.mark.parametrize("is_basic", [True, False])
-def test_the_date_may_stand_in_the_date_header(node, bucket, is_basic):
+def test_date_header_can_replace_x_amz_date(node, bucket, is_basic):
     now = datetime.now(UTC)
     date = now.strftime("%Y%m%dT%H%M%SZ")
     headers = {"date": date if is_basic else format_datetime(now, usegmt=True)}
@@ -57,7 +57,7 @@ def test_the_date_may_stand_in_the_date_header(node, bucket, is_basic):
 
 
 @pytest.mark.parametrize("body", [b"", b"y" * 100])
-def test_a_body_that_is_not_the_signed_one_is_refused(node, s3, bucket, body):
+def test_payload_hash_mismatch_is_refused(node, s3, bucket, body):
     answer = put(node, bucket, body, payload=sha256(BODY))
     assert (answer.status, answer.code) == (400, "XAmzContentSHA256Mismatch")
     as_parameter = {"X-Amz-Content-Sha256": sha256(BODY)}
@@ -98,21 +98,21 @@ def test_a_body_that_is_not_the_signed_one_is_refused(node, s3, bucket, body):
         ({"expires": "60", "access_key": "\x00"}, 403, "InvalidAccessKeyId"),
     ],
 )
-def test_what_is_signed_wrongly_is_refused_by_name(node, s3, bucket, options, status, code):
+def test_invalid_signature_returns_specific_error_code(node, s3, bucket, options, status, code):
     answer = put(node, bucket, **options)
     assert answer.status == status
     assert answer.code.startswith(code)
     assert nothing_is_stored(s3, bucket)
 
 
-def test_the_right_region_is_named(node, bucket):
+def test_wrong_region_error_names_expected_region(node, bucket):
     answer = put(node, bucket, region="mars")
     assert answer.element("Region") == "us-east-1"
     assert "the region 'mars' is wrong; expecting 'us-east-1'" in answer.element("Message")
 
 
 @pytest.mark.parametrize("region", ["mars", ""])
-def test_an_answer_without_a_document_names_the_right_region_too(node, bucket, region):
+def test_head_error_includes_bucket_region_header(node, bucket, region):
     answer = send(node, Signed(f"/{bucket}", method="HEAD", region=region).sign())
     assert answer.status == 400
     assert "x-amz-bucket-region: us-east-1" in answer.headers
@@ -122,7 +122,7 @@ def test_an_answer_without_a_document_names_the_right_region_too(node, bucket, r
 
 
 @pytest.mark.parametrize("region", ["eu-central-1", "auto"])
-def test_a_client_that_was_given_another_region_corrects_itself(node, s3, bucket, region):
+def test_client_with_wrong_region_retries_with_correct_one(node, s3, bucket, region):
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     for call in ("head_object", "get_object", "put_object", "head_bucket"):
         stranger = boto3.client(
@@ -138,7 +138,7 @@ def test_a_client_that_was_given_another_region_corrects_itself(node, s3, bucket
         assert answer["ResponseMetadata"]["HTTPStatusCode"] == 200
 
 
-def test_headers_that_are_not_signed_are_named(node, bucket):
+def test_error_lists_unsigned_headers(node, bucket):
     request = Signed(f"/{bucket}/k").sign()
     request.headers["x-amz-meta-later"] = "1"
     answer = send(node, request, BODY)
@@ -148,7 +148,7 @@ def test_headers_that_are_not_signed_are_named(node, bucket):
 
 @pytest.mark.parametrize("change", ["path", "method", "query", "header", "host", "signature"])
 @pytest.mark.parametrize("expires", [None, "60"])
-def test_a_request_that_was_changed_is_refused(node, s3, bucket, change, expires):
+def test_tampered_request_is_refused(node, s3, bucket, change, expires):
     request = Signed(f"/{bucket}/k", headers={"x-amz-meta-a": "1"}, expires=expires).sign()
     if change == "path":
         request.path += "x"
@@ -170,7 +170,7 @@ def test_a_request_that_was_changed_is_refused(node, s3, bucket, change, expires
     assert nothing_is_stored(s3, bucket)
 
 
-def test_what_was_signed_is_told_but_no_secret(node, bucket):
+def test_signature_error_shows_canonical_request_but_no_secrets(node, bucket):
     key = "x-amz-server-side-encryption-customer-key"
     answer = put(node, bucket, secret="guessed")
     assert answer.element("AWSAccessKeyId") == ACCESS_KEY
@@ -183,26 +183,26 @@ def test_what_was_signed_is_told_but_no_secret(node, bucket):
 
 
 @pytest.mark.parametrize("value", ["Basic dTpw", "Bearer token", "AWS5 x", "AWS4"])
-def test_other_authorisations_are_refused(node, bucket, value):
+def test_unknown_authorization_scheme_is_refused(node, bucket, value):
     headers = {"host": "h", "authorization": value}
     answer = send(node, Signed(f"/{bucket}/k", headers=headers), BODY)
     assert (answer.status, answer.code) == (400, "InvalidArgument")
 
 
-def test_signatures_of_elliptic_curves_are_refused_by_name(node, bucket):
+def test_sigv4a_returns_not_implemented(node, bucket):
     request = Signed(f"/{bucket}/k").sign()
     request.headers["authorization"] = "AWS4-ECDSA-P256-SHA256 Credential=x"
     answer = send(node, request, BODY)
     assert (answer.status, answer.code) == (501, "NotImplemented")
 
 
-def test_only_one_signature_may_be_given(node, bucket):
+def test_request_with_header_and_query_signature_is_refused(node, bucket):
     request = Signed(f"/{bucket}/k", expires="60").sign()
     request.headers["authorization"] = Signed(f"/{bucket}/k").sign().headers["authorization"]
     assert send(node, request, BODY).code == "InvalidArgument"
 
 
-def test_a_request_without_a_date_is_refused(node, bucket):
+def test_request_without_a_date_is_refused(node, bucket):
     request = Signed(f"/{bucket}/k").sign()
     del request.headers["x-amz-date"]
     answer = send(node, request, BODY)
@@ -210,13 +210,13 @@ def test_a_request_without_a_date_is_refused(node, bucket):
     assert "valid Date" in answer.element("Message")
 
 
-def test_a_request_that_says_nothing_of_its_body_is_refused(node, bucket):
+def test_request_without_content_sha256_is_refused(node, bucket):
     request = Signed(f"/{bucket}/k").sign()
     del request.headers["x-amz-content-sha256"]
     assert send(node, request, BODY).code in ("InvalidRequest", "SignatureDoesNotMatch")
 
 
-def test_an_anonymous_request_is_nobodys_and_may_not_sign_its_chunks(node, s3, bucket):
+def test_anonymous_put_needs_public_acl_and_unsigned_chunks(node, s3, bucket):
     url = f"{node.url}/{bucket}/k"
     assert requests.put(url, data=BODY, timeout=10).status_code == 403
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
@@ -228,7 +228,7 @@ def test_an_anonymous_request_is_nobodys_and_may_not_sign_its_chunks(node, s3, b
     assert requests.put(url, data=BODY, timeout=10).status_code == 200
 
 
-def test_a_url_ends_with_its_life(node, bucket):
+def test_presigned_url_is_valid_only_until_expiry(node, bucket):
     past = datetime.now(UTC) - timedelta(seconds=90)
     date = past.strftime("%Y%m%dT%H%M%SZ")
     assert put(node, bucket, expires="600", date=date).status == 200
@@ -237,7 +237,7 @@ def test_a_url_ends_with_its_life(node, bucket):
 
 @pytest.mark.parametrize("told", [{"X-Forwarded-Host": "s3.example.com"}, {}])
 @pytest.mark.parametrize("expires", [None, "60"])
-def test_who_signed_for_another_host_hears_that_a_proxy_changed_it(node, bucket, told, expires):
+def test_host_mismatch_error_suggests_proxy_fix(node, bucket, told, expires):
     request = Signed(f"/{bucket}/k", headers={"host": "s3.example.com"}, expires=expires).sign()
     request.headers |= {"host": "127.0.0.1:9000", **told}
     answer = send(node, request, BODY)

@@ -1,4 +1,4 @@
-"""What a client asks for is done or refused: what is new at Amazon never becomes a plain write."""
+"""Features are implemented or refused: a new Amazon feature never becomes a plain write."""
 
 import base64
 import hashlib
@@ -26,12 +26,12 @@ def key(s3, bucket):
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == BODY
 
 
-def test_appending_is_refused_and_loses_nothing(s3, bucket, key):
+def test_append_returns_not_implemented(s3, bucket, key):
     error = refusal(s3.put_object, Bucket=bucket, Key=key, Body=b"line2", WriteOffsetBytes=6)
     assert (error["Code"], error["Header"]) == ("NotImplemented", "x-amz-write-offset-bytes")
 
 
-def test_an_event_hold_is_refused_unless_it_is_off(s3, bucket, key):
+def test_object_lock_event_hold_is_refused_unless_off(s3, bucket, key):
     names = {"Bucket": bucket, "Key": "held", "Body": b"x"}
     assert refusal(s3.put_object, ObjectLockEventHold="ON", **names)["Code"] == "NotImplemented"
     s3.put_object(ObjectLockEventHold="OFF", **names)
@@ -50,16 +50,14 @@ def test_an_event_hold_is_refused_unless_it_is_off(s3, bucket, key):
         ("DELETE", {"if-unmodified-since": "Wed, 12 Aug 2026 10:00:00 GMT"}),
     ],
 )
-def test_a_write_with_a_header_that_amazon_would_act_on_is_refused(
-    node, bucket, key, method, headers
-):
+def test_write_with_unsupported_amz_header_returns_501(node, bucket, key, method, headers):
     headers = {name: value.format(bucket=bucket) for name, value in headers.items()}
     answer = send(node, Signed(f"/{bucket}/{key}", method, headers).sign(), b"new")
     assert (answer.status, answer.code) == (501, "NotImplemented")
     assert answer.element("Header") in headers
 
 
-def test_headers_that_change_nothing_are_taken(node, s3, bucket):
+def test_harmless_sdk_headers_are_accepted(node, s3, bucket):
     headers = {
         "x-amz-user-agent": "aws-sdk-js/3",
         "amz-sdk-request": "attempt=1",
@@ -74,7 +72,7 @@ def test_headers_that_change_nothing_are_taken(node, s3, bucket):
     assert s3.head_object(Bucket=bucket, Key="new")["Metadata"] == {"newest": "1"}
 
 
-def test_what_a_signed_url_says_of_the_object_is_done(node, s3, bucket):
+def test_presigned_query_sets_metadata_tags_and_storage_class(node, s3, bucket):
     """As SDKs for JavaScript and Ruby write it: headers become parameters that are signed."""
     query = {
         "x-amz-meta-place": "Malmö",
@@ -100,12 +98,12 @@ def test_what_a_signed_url_says_of_the_object_is_done(node, s3, bucket):
         {"x-amz-checksum-crc32": "AAAAAQ=="},
     ],
 )
-def test_what_a_signed_url_asks_for_in_vain_is_refused(node, bucket, key, query):
+def test_unsupported_or_wrong_presigned_parameter_is_refused(node, bucket, key, query):
     answer = send(node, Signed(f"/{bucket}/{key}", query=query, expires="60").sign(), b"new")
     assert answer.code in ("NotImplemented", "BadDigest")
 
 
-def test_a_signed_url_copies(node, s3, bucket, key):
+def test_presigned_url_with_copy_source_copies_object(node, s3, bucket, key):
     query = {"x-amz-copy-source": f"/{bucket}/{key}"}
     answer = send(node, Signed(f"/{bucket}/copy", query=query, expires="60").sign())
     assert answer.status == 200, answer.body
@@ -115,7 +113,7 @@ def test_a_signed_url_copies(node, s3, bucket, key):
 # --- buckets -------------------------------------------------------------------------------------
 
 
-def test_a_bucket_that_is_created_again_keeps_what_it_is_or_says_so(s3, bucket):
+def test_recreating_bucket_with_different_settings_is_refused(s3, bucket):
     public = f"{bucket}-p"
     s3.create_bucket(Bucket=public, ACL="public-read")
     # The same again, and nothing in particular: as clients do before each upload.
@@ -135,7 +133,7 @@ def test_a_bucket_that_is_created_again_keeps_what_it_is_or_says_so(s3, bucket):
     s3.delete_bucket(Bucket=public)
 
 
-def test_a_bucket_is_created_with_tags(s3, bucket):
+def test_bucket_is_created_with_tags(s3, bucket):
     tags = [{"Key": "team", "Value": "sea"}]
     s3.create_bucket(Bucket=f"{bucket}-t", CreateBucketConfiguration={"Tags": tags})
     assert s3.get_bucket_tagging(Bucket=f"{bucket}-t")["TagSet"] == tags
@@ -149,11 +147,11 @@ def test_a_bucket_is_created_with_tags(s3, bucket):
         "a--table-s3",
     ],
 )  # fmt: skip
-def test_new_buckets_take_no_reserved_name(node, name):
+def test_reserved_bucket_names_are_refused(node, name):
     assert send(node, Signed(f"/{name}").sign()).code == "InvalidBucketName"
 
 
-def test_an_account_regional_namespace_is_refused(node, bucket):
+def test_account_regional_namespace_is_refused(node, bucket):
     headers = {"x-amz-bucket-namespace": "account-regional"}
     assert send(node, Signed(f"/{bucket}-n", headers=headers).sign()).status == 501
 
@@ -185,7 +183,7 @@ def test_reserved_tags_and_unknown_storage_classes_are_refused(s3, bucket):
     assert refusal(s3.put_object, StorageClass="FAST", **names)["Code"] == "InvalidStorageClass"
 
 
-def test_a_copy_has_the_redirect_that_it_is_given(s3, bucket):
+def test_copy_takes_website_redirect_from_request_only(s3, bucket):
     names = {"Bucket": bucket, "CopySource": f"{bucket}/k"}
     s3.put_object(Bucket=bucket, Key="k", Body=BODY, WebsiteRedirectLocation="/old")
     s3.copy_object(Key="plain", **names)
@@ -195,7 +193,7 @@ def test_a_copy_has_the_redirect_that_it_is_given(s3, bucket):
 
 
 @pytest.mark.parametrize("encryption", [{}, {"ServerSideEncryption": "AES256"}])
-def test_a_copy_has_the_checksum_that_it_is_asked_for(s3, bucket, encryption):
+def test_copy_computes_requested_checksum(s3, bucket, encryption):
     s3.put_object(Bucket=bucket, Key="k", Body=BODY, ChecksumAlgorithm="CRC32", **encryption)
     digest = base64.b64encode(hashlib.sha256(BODY).digest()).decode()
     # Onto itself too: so a checksum is added to what is there.
@@ -209,7 +207,7 @@ def test_a_copy_has_the_checksum_that_it_is_asked_for(s3, bucket, encryption):
         assert found.get("ServerSideEncryption") == encryption.get("ServerSideEncryption")
 
 
-def test_a_page_of_no_parts_ends_the_list(s3, bucket):
+def test_list_parts_with_max_parts_zero_is_not_truncated(s3, bucket):
     names = {"Bucket": bucket, "Key": "u"}
     names["UploadId"] = s3.create_multipart_upload(**names)["UploadId"]
     s3.upload_part(PartNumber=1, Body=b"x", **names)
@@ -227,7 +225,7 @@ def with_one_more(document):
 
 
 @pytest.mark.parametrize("sub_resource", sorted(set(documents.BY_SUB_RESOURCE) - {"policy"}))
-def test_elements_that_are_not_understood_are_refused(node, s3, bucket, sub_resource):
+def test_unknown_xml_elements_are_refused(node, s3, bucket, sub_resource):
     target = f"{bucket}-l"
     s3.create_bucket(Bucket=target, ObjectLockEnabledForBucket=True)
     version = s3.put_object(Bucket=target, Key="k", Body=b"x")["VersionId"]

@@ -54,7 +54,7 @@ def create(**options):
     return json.loads(run("create_user", json=True, **options))
 
 
-def test_a_user_and_its_key_are_made(quiet_node):
+def test_create_user_creates_user_and_access_key(quiet_node):
     made = create(**ALICE)
 
     assert made == {
@@ -70,7 +70,7 @@ def test_a_user_and_its_key_are_made(quiet_node):
     assert AccessKey.objects.get().owner == "alice"
 
 
-def test_a_secret_can_be_given_where_no_list_of_processes_shows_it(quiet_node, tmp_path):
+def test_secret_key_can_be_read_from_file(quiet_node, tmp_path):
     file = tmp_path / "secret"
     file.write_text("the backup's secret\n")
 
@@ -81,7 +81,7 @@ def test_a_secret_can_be_given_where_no_list_of_processes_shows_it(quiet_node, t
         create(id="other", access_key="OTHERKEY", secret_key_file=str(tmp_path / "none"))
 
 
-def test_nothing_is_done_twice_and_no_secret_shown_again(quiet_node):
+def test_create_user_is_idempotent_and_shows_secret_once(quiet_node):
     create(**ALICE)
     again = create(**ALICE)
     text = run("create_user", **ALICE)
@@ -93,7 +93,7 @@ def test_nothing_is_done_twice_and_no_secret_shown_again(quiet_node):
     assert AccessKey.objects.count() == 1
 
 
-def test_a_user_that_exists_gets_another_key(quiet_node):
+def test_existing_user_gets_additional_key(quiet_node):
     create(**ALICE)
     more = create(id="alice")
 
@@ -102,7 +102,7 @@ def test_a_user_that_exists_gets_another_key(quiet_node):
     assert AccessKey.objects.filter(owner="alice").count() == 2
 
 
-def test_everything_is_random_when_nothing_is_given(quiet_node):
+def test_create_user_without_options_generates_id_and_key(quiet_node):
     text = run("create_user")
 
     user = S3User.objects.exclude(user_id="root").get()
@@ -112,7 +112,7 @@ def test_everything_is_random_when_nothing_is_given(quiet_node):
     assert "shown this once" in text
 
 
-def test_a_user_of_an_account_is_made(quiet_node):
+def test_create_user_adds_user_to_account(quiet_node):
     create(**ALICE)
     made = create(id="bob", account="alice")
 
@@ -134,7 +134,7 @@ def test_a_user_of_an_account_is_made(quiet_node):
         ({"access_key": "x y z"}, "An access key id"),
     ],
 )
-def test_a_conflict_is_told(quiet_node, options, reason):
+def test_create_user_reports_conflict(quiet_node, options, reason):
     create(**ALICE)
     with pytest.raises(CommandError, match=reason):
         create(**{**ALICE, **options})
@@ -142,7 +142,7 @@ def test_a_conflict_is_told(quiet_node, options, reason):
     assert AccessKey.objects.count() == 1
 
 
-def test_a_node_that_was_never_started_is_told(quiet_node):
+def test_create_user_on_uninitialized_node_suggests_init_node(quiet_node):
     identity.path().unlink()
     identity.load.cache_clear()
 
@@ -161,7 +161,7 @@ def test_users_are_listed(quiet_node):
     assert "bob    alice    enabled  1     bob" in run("list_users")
 
 
-def test_a_user_made_beside_a_running_node_can_use_it(node, s3):
+def test_running_node_accepts_user_created_by_command(node, s3):
     env = os.environ | {"RS3GW_DATA_DIR": str(node.directory)}
     command = [sys.executable, str(ROOT / "manage.py"), "create_user", "--id", "carol"]
     command += ["--display-name", "Carol & Co", "--email", "carol@example.com", "--json"]
@@ -205,7 +205,7 @@ def _may_list(client):
     return True
 
 
-def test_a_user_that_was_disabled_beside_a_running_node_is_refused(node):
+def test_running_node_refuses_user_disabled_by_other_process(node):
     env = os.environ | {"RS3GW_DATA_DIR": str(node.directory)}
     manage = [sys.executable, str(ROOT / "manage.py")]
     command = [*manage, "create_user", "--id", "dora", "--json"]

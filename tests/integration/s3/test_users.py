@@ -1,4 +1,4 @@
-"""Users as services make them, as other nodes tell of them, and as requests look them up."""
+"""S3 users: creation by services, replication from other nodes, and lookup by requests."""
 
 import importlib
 import json
@@ -60,7 +60,7 @@ def arrive(name, value, *, scope="s3_user", seq=1, later_ms=1):
     registers.write(scope, name, value, stamp=stamp, author="there")
 
 
-def test_the_account_root_is_always_there():
+def test_root_account_always_exists():
     assert users.get_user("root").is_account()
     S3User.objects.all().delete()
     forget()
@@ -70,7 +70,7 @@ def test_the_account_root_is_always_there():
     assert users.get_user("root").display_name == "root"
 
 
-def test_an_account_is_made_and_told_to_the_other_nodes(alice):
+def test_new_account_is_replicated_to_other_nodes(alice):
     assert alice.is_account()
     assert cache.user("alice") == cache.UserFacts(
         "alice", "alice", "Alice A.", "alice@example.com", is_enabled=True
@@ -79,7 +79,7 @@ def test_an_account_is_made_and_told_to_the_other_nodes(alice):
     assert event.payload["author"] == "olga"
 
 
-def test_an_id_is_random_and_the_name_the_id_unless_they_are_given():
+def test_id_defaults_to_random_and_display_name_to_id():
     first, second = users.create_user(), users.create_user()
 
     assert first.user_id != second.user_id
@@ -88,7 +88,7 @@ def test_an_id_is_random_and_the_name_the_id_unless_they_are_given():
     assert first.display_name == first.user_id
 
 
-def test_a_user_of_an_account_acts_for_it(bob):
+def test_user_resolves_to_its_account(bob):
     assert not bob.is_account()
     assert cache.account_of("bob") == "alice"
     assert cache.account_of("alice") == "alice"
@@ -115,7 +115,7 @@ def test_a_user_of_an_account_acts_for_it(bob):
         ({"user_id": "carol", "account_id": "bob"}, "cannot have users"),
     ],
 )
-def test_a_user_that_cannot_be_is_refused(bob, fields, reason):
+def test_invalid_user_is_refused(bob, fields, reason):
     before = S3User.objects.count()
     with pytest.raises(users.UserError, match=reason):
         users.create_user(**fields)
@@ -130,7 +130,7 @@ def test_several_users_may_have_no_email():
     assert cache.find_by_email("") is None
 
 
-def test_who_owns_buckets_can_only_be_an_account(alice):
+def test_bucket_owner_id_can_only_be_created_as_account(alice):
     bucket_writes.create_bucket(name="photos", owner="carol")
     with pytest.raises(users.UserConflict, match="only be an account"):
         users.create_user(user_id="carol", account_id="alice")
@@ -138,7 +138,7 @@ def test_who_owns_buckets_can_only_be_an_account(alice):
     assert users.create_user(user_id="carol").is_account()
 
 
-def test_a_name_an_address_and_a_state_are_changed(alice):
+def test_update_user_changes_name_email_and_enabled_flag(alice):
     users.update_user(alice, display_name="Al", email="al@example.com", is_enabled=False)
 
     facts = cache.user("alice")
@@ -149,14 +149,14 @@ def test_a_name_an_address_and_a_state_are_changed(alice):
     assert cache.user("alice").is_enabled
 
 
-def test_the_users_of_a_disabled_account_can_do_nothing(bob, alice):
+def test_disabling_account_disables_its_users(bob, alice):
     users.update_user(alice, is_enabled=False)
 
     assert not cache.user("bob").is_enabled
     assert S3User.objects.get(user_id="bob").is_enabled
 
 
-def test_the_account_root_can_be_renamed_and_not_deleted():
+def test_root_account_can_be_renamed_but_not_deleted():
     users.update_user(users.get_user("root"), display_name="The firm")
 
     assert cache.display_name("root") == "The firm"
@@ -164,7 +164,7 @@ def test_the_account_root_can_be_renamed_and_not_deleted():
         users.delete_user(users.get_user("root"))
 
 
-def test_a_user_is_deleted_when_nothing_is_its_own(bob, alice):
+def test_user_is_deleted_only_when_it_owns_nothing(bob, alice):
     key, _ = access_keys.create_access_key(owner="bob")
     with pytest.raises(users.UserConflict, match=key.access_key_id):
         users.delete_user(bob)
@@ -185,7 +185,7 @@ def test_a_user_is_deleted_when_nothing_is_its_own(bob, alice):
     assert cache.find_by_email("alice@example.com") is None
 
 
-def test_a_policy_is_kept_byte_for_byte_replaced_and_deleted(bob):
+def test_user_policy_is_stored_verbatim_replaced_and_deleted(bob):
     users.put_user_policy(bob, "b", POLICY)
     users.put_user_policy(bob, "a", POLICY.replace("Allow", "Deny"))
     users.put_user_policy(bob, "b", POLICY + " ")
@@ -201,7 +201,7 @@ def test_a_policy_is_kept_byte_for_byte_replaced_and_deleted(bob):
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", '{"Statement": [1]}', "{", "[" * 20_000])
-def test_a_policy_that_is_none_is_refused(bob, text):
+def test_malformed_user_policy_is_refused(bob, text):
     with pytest.raises(S3Error) as refused:
         users.put_user_policy(bob, "p", text)
 
@@ -210,12 +210,12 @@ def test_a_policy_that_is_none_is_refused(bob, text):
 
 
 @pytest.mark.parametrize("name", ["", "a/b", "..", "a" * 129])
-def test_a_policy_has_a_usable_name(bob, name):
+def test_invalid_policy_name_is_refused(bob, name):
     with pytest.raises(users.UserError, match="name"):
         users.put_user_policy(bob, name, POLICY)
 
 
-def test_the_policies_of_a_user_are_bounded(bob):
+def test_user_has_at_most_ten_policies(bob):
     for number in range(10):
         users.put_user_policy(bob, f"p{number}", POLICY)
     with pytest.raises(users.UserError, match="at most 10"):
@@ -224,7 +224,7 @@ def test_the_policies_of_a_user_are_bounded(bob):
     users.put_user_policy(bob, "p9", POLICY + " ")
 
 
-def test_what_another_node_says_of_a_user_takes_effect(alice):
+def test_replicated_user_change_is_applied(alice):
     value = value_of("alice")
     arrive("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
 
@@ -234,7 +234,7 @@ def test_what_another_node_says_of_a_user_takes_effect(alice):
     assert cache.user("alice") is None
 
 
-def test_a_disabled_user_stays_so_when_a_change_did_not_know_of_it(alice):
+def test_concurrent_update_does_not_reenable_disabled_user(alice):
     before = value_of("alice")
     users.update_user(alice, is_enabled=False)
     arrive("alice", {**before, "display_name": "Elsewhere"}, later_ms=60_000)
@@ -245,7 +245,7 @@ def test_a_disabled_user_stays_so_when_a_change_did_not_know_of_it(alice):
     assert cache.user("alice").is_enabled
 
 
-def test_two_nodes_may_give_one_address_away_and_the_older_user_has_it(alice):
+def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
     value = {**value_of("alice"), "account_id": "carol", "created_at_ms": 1}
     arrive("carol", value)
 
@@ -253,7 +253,7 @@ def test_two_nodes_may_give_one_address_away_and_the_older_user_has_it(alice):
     assert cache.find_by_email("alice@example.com") == "carol"
 
 
-def test_the_key_of_an_older_release_makes_its_owner_an_account(alice):
+def test_access_key_from_older_release_creates_owner_account(alice):
     access_keys.create_access_key(owner="alice", access_key_id="OLDKEY")
     value = dict(registers.read("access_key", "OLDKEY"))
     del value["account"]
@@ -263,7 +263,7 @@ def test_the_key_of_an_older_release_makes_its_owner_an_account(alice):
     assert cache.user("free text").is_enabled
 
 
-def test_the_key_of_a_user_that_is_not_known_yet_makes_no_account(bob):
+def test_access_key_of_unknown_user_creates_no_account(bob):
     access_keys.create_access_key(owner="bob", access_key_id="BOBSKEY")
     value = dict(registers.read("access_key", "BOBSKEY"))
     S3User.objects.filter(user_id="bob").delete()
@@ -275,7 +275,7 @@ def test_the_key_of_a_user_that_is_not_known_yet_makes_no_account(bob):
     assert cache.user("bob") is None
 
 
-def test_the_key_of_a_deleted_account_does_not_bring_it_back(alice):
+def test_replicated_access_key_does_not_restore_deleted_account(alice):
     key, _ = access_keys.create_access_key(owner="alice")
     value = dict(registers.read("access_key", key.access_key_id))
     access_keys.delete_access_key(key)
@@ -298,7 +298,7 @@ def test_the_key_of_a_deleted_account_does_not_bring_it_back(alice):
         ({"owner": "nobody"}, "no user nobody"),
     ],
 )
-def test_an_access_key_that_cannot_be_is_refused(fields, reason):
+def test_invalid_access_key_is_refused(fields, reason):
     access_keys.create_access_key(access_key_id="TAKEN")
     with pytest.raises((access_keys.AccessKeyError, users.NoSuchUser), match=reason):
         access_keys.create_access_key(**fields)
@@ -306,7 +306,7 @@ def test_an_access_key_that_cannot_be_is_refused(fields, reason):
     assert AccessKey.objects.count() == 1
 
 
-def test_a_user_has_several_keys_and_a_secret_of_any_characters(bob):
+def test_user_has_several_keys_and_a_secret_of_any_characters(bob):
     access_keys.create_access_key(owner="bob")
     key, secret = access_keys.create_access_key(
         owner="bob", access_key_id="a.b_c-1", secret_key=" !~/+=' \""
@@ -316,7 +316,7 @@ def test_a_user_has_several_keys_and_a_secret_of_any_characters(bob):
     assert AccessKey.objects.filter(owner="bob").count() == 2
 
 
-def test_a_key_that_is_made_again_does_not_meet_its_old_secret():
+def test_recreated_access_key_uses_new_secret():
     old, _ = access_keys.create_access_key(access_key_id="AGAIN", secret_key="the first secret")
     access_keys.delete_access_key(old)
     new, _ = access_keys.create_access_key(access_key_id="AGAIN", secret_key="the second secret")
@@ -326,7 +326,7 @@ def test_a_key_that_is_made_again_does_not_meet_its_old_secret():
     assert secretbox.unseal(new.sealed_secret, purpose=access_keys.PURPOSE) == b"the second secret"
 
 
-def test_a_user_is_remembered_for_a_second_and_then_read_in_one_query(alice, monkeypatch):
+def test_user_is_cached_for_one_second_and_loaded_in_one_query(alice, monkeypatch):
     now = 1000.0
     monkeypatch.setattr(clock, "monotonic", lambda: now)
     forget()
@@ -346,12 +346,12 @@ def test_a_user_is_remembered_for_a_second_and_then_read_in_one_query(alice, mon
 
 
 @pytest.mark.parametrize("user_id", ["", "\0", "a" * 10_000, "é", "' OR 1=1 --"])
-def test_strange_ids_are_nobody(user_id):
+def test_malformed_user_id_is_not_found(user_id):
     assert cache.user(user_id) is None
     assert cache.display_name(user_id) == user_id
 
 
-def test_the_index_finds_a_user(alice):
+def test_user_lookup_uses_index(alice):
     plan = "EXPLAIN QUERY PLAN " if connection.vendor == "sqlite" else "EXPLAIN "
     with connection.cursor() as cursor:
         cursor.execute(plan + cache._FIND, ("alice",))
@@ -361,7 +361,7 @@ def test_the_index_finds_a_user(alice):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_threads_that_change_one_user_lose_nothing():
+def test_concurrent_user_updates_are_not_lost():
     user = users.create_user(user_id="busy")
 
     def put(number):
@@ -377,7 +377,7 @@ def test_threads_that_change_one_user_lose_nothing():
     assert sorted(users.get_user("busy").policies) == [f"p{n}" for n in range(6)]
 
 
-def test_owners_from_before_there_were_users_are_accounts():
+def test_legacy_owners_become_accounts():
     access_keys.create_access_key(access_key_id="OLDKEY")
     AccessKey.objects.update(owner="old name")
     bucket_writes.create_bucket(name="photos", owner="olga")

@@ -24,12 +24,12 @@ def refused(call, **arguments):
     return caught.value.response
 
 
-def test_a_new_bucket_has_no_versions(s3, bucket):
+def test_new_bucket_is_unversioned(s3, bucket):
     assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
     assert "VersionId" not in s3.put_object(Bucket=bucket, Key="k", Body=b"")
 
 
-def test_every_write_is_a_version_of_its_own(s3, versioned):
+def test_every_write_creates_new_version(s3, versioned):
     first, second = put(s3, versioned, "k", "one"), put(s3, versioned, "k", "two")
     assert first != second
     assert read(s3, versioned, "k") == "two"
@@ -37,7 +37,7 @@ def test_every_write_is_a_version_of_its_own(s3, versioned):
     assert s3.head_object(Bucket=versioned, Key="k")["VersionId"] == second
 
 
-def test_a_delete_hides_and_deleting_the_marker_brings_back(s3, versioned):
+def test_removing_delete_marker_restores_object(s3, versioned):
     version = put(s3, versioned, "k", "text")
     deleted = s3.delete_object(Bucket=versioned, Key="k")
     assert deleted["DeleteMarker"] is True
@@ -56,7 +56,7 @@ def test_a_delete_hides_and_deleting_the_marker_brings_back(s3, versioned):
     assert "Versions" not in s3.list_object_versions(Bucket=versioned)
 
 
-def test_deleting_the_newest_version_shows_the_one_before(s3, versioned):
+def test_deleting_latest_version_exposes_previous_one(s3, versioned):
     put(s3, versioned, "k", "one")
     second = put(s3, versioned, "k", "two")
     s3.delete_object(Bucket=versioned, Key="k", VersionId=second)
@@ -65,7 +65,7 @@ def test_deleting_the_newest_version_shows_the_one_before(s3, versioned):
     assert listed["IsLatest"] is True
 
 
-def test_what_was_there_before_versioning_is_version_null(s3, bucket):
+def test_object_written_before_versioning_has_null_version(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"old")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     put(s3, bucket, "k", "new")
@@ -90,7 +90,7 @@ def test_suspended_versioning_replaces_only_version_null(s3, versioned):
     assert read(s3, versioned, "k", VersionId=kept) == "kept"
 
 
-def test_an_unknown_version_is_told_from_a_malformed_one(s3, versioned):
+def test_unknown_and_malformed_version_ids_return_different_errors(s3, versioned):
     put(s3, versioned, "k", "x")
     unknown = refused(s3.get_object, Bucket=versioned, Key="k", VersionId="0" * 32)
     assert unknown["Error"]["Code"] == "NoSuchVersion"
@@ -99,7 +99,7 @@ def test_an_unknown_version_is_told_from_a_malformed_one(s3, versioned):
 
 
 @pytest.mark.parametrize("page_size", [1, 2, 3, 7, 1000])
-def test_pages_of_versions_are_whole_and_in_order(s3, versioned, page_size):
+def test_paginated_version_listing_is_complete_and_ordered(s3, versioned, page_size):
     written = []
     for key in ("a", "b/1", "b/2", "c"):
         versions = [put(s3, versioned, key, str(number)) for number in range(3)]
@@ -125,7 +125,7 @@ def test_versions_are_grouped_by_a_delimiter(s3, versioned):
     assert [v["Key"] for v in page["Versions"]] == ["b"]
 
 
-def test_a_bucket_with_only_a_delete_marker_is_not_empty(s3, versioned):
+def test_bucket_with_only_a_delete_marker_is_not_empty(s3, versioned):
     s3.delete_object(Bucket=versioned, Key="never-there")
     assert refused(s3.delete_bucket, Bucket=versioned)["Error"]["Code"] == "BucketNotEmpty"
 
@@ -138,14 +138,14 @@ def test_many_versions_are_deleted_in_one_request(s3, versioned):
     assert "Versions" not in s3.list_object_versions(Bucket=versioned)
 
 
-def test_deleting_keys_in_one_request_names_the_markers(s3, versioned):
+def test_delete_objects_returns_delete_marker_ids(s3, versioned):
     put(s3, versioned, "k", "x")
     answer = s3.delete_objects(Bucket=versioned, Delete={"Objects": [{"Key": "k"}]})
     [deleted] = answer["Deleted"]
     assert deleted["DeleteMarker"] is True and deleted["DeleteMarkerVersionId"]
 
 
-def test_an_old_version_can_be_copied_forward(s3, versioned):
+def test_old_version_can_be_restored_by_copy(s3, versioned):
     old = put(s3, versioned, "k", "old")
     put(s3, versioned, "k", "new")
     source = {"Bucket": versioned, "Key": "k", "VersionId": old}
@@ -154,7 +154,7 @@ def test_an_old_version_can_be_copied_forward(s3, versioned):
     assert read(s3, versioned, "k") == "old"
 
 
-def test_tags_belong_to_a_version(s3, versioned):
+def test_tags_are_stored_per_version(s3, versioned):
     first = put(s3, versioned, "k", "one")
     put(s3, versioned, "k", "two")
     tags = {"TagSet": [{"Key": "color", "Value": "red"}]}
@@ -167,12 +167,12 @@ def test_tags_belong_to_a_version(s3, versioned):
     assert s3.get_object_tagging(Bucket=versioned, Key="k", VersionId=first)["TagSet"] == []
 
 
-def test_tags_of_a_missing_key_are_refused(s3, bucket):
+def test_get_tagging_of_missing_key_returns_no_such_key(s3, bucket):
     answer = refused(s3.get_object_tagging, Bucket=bucket, Key="none")
     assert answer["Error"]["Code"] == "NoSuchKey"
 
 
-def test_attributes_say_what_an_object_is(s3, versioned):
+def test_get_object_attributes_returns_requested_attributes(s3, versioned):
     version = put(s3, versioned, "k", "five!")
     wanted = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"]
     found = s3.get_object_attributes(Bucket=versioned, Key="k", ObjectAttributes=wanted)
@@ -181,7 +181,7 @@ def test_attributes_say_what_an_object_is(s3, versioned):
     assert found["Checksum"]["ChecksumType"] == "FULL_OBJECT"
 
 
-def test_a_delete_can_demand_what_it_deletes(s3, bucket):
+def test_conditional_delete_checks_etag_size_and_time(s3, bucket):
     tag = s3.put_object(Bucket=bucket, Key="k", Body=b"five!")["ETag"]
     for wrong in ({"IfMatch": '"other"'}, {"IfMatchSize": 6}):
         answer = refused(s3.delete_object, Bucket=bucket, Key="k", **wrong)
@@ -200,7 +200,7 @@ def test_a_delete_can_demand_what_it_deletes(s3, bucket):
     assert answer["ResponseMetadata"]["HTTPStatusCode"] == 404
 
 
-def test_a_demand_on_what_is_gone_is_met_but_for_its_tag(s3, bucket):
+def test_conditional_delete_of_missing_key_fails_only_for_if_match(s3, bucket):
     s3.delete_object(Bucket=bucket, Key="none", IfMatchSize=5)
     s3.delete_object(Bucket=bucket, Key="none", IfMatchLastModifiedTime="2015-01-01T00:00:00Z")
     answer = refused(s3.delete_object, Bucket=bucket, Key="none", IfMatch="*")
@@ -208,14 +208,14 @@ def test_a_demand_on_what_is_gone_is_met_but_for_its_tag(s3, bucket):
 
 
 @pytest.mark.parametrize("wrong", [{"IfMatch": "*"}, {"IfMatchSize": 5}])
-def test_a_delete_marker_is_not_what_a_delete_demands(s3, versioned, wrong):
+def test_conditional_delete_fails_on_delete_marker(s3, versioned, wrong):
     put(s3, versioned, "k", "five!")
     s3.delete_object(Bucket=versioned, Key="k", IfMatchSize=5)
     answer = refused(s3.delete_object, Bucket=versioned, Key="k", **wrong)
     assert answer["Error"]["Code"] == "PreconditionFailed"
 
 
-def test_a_key_that_is_missing_is_told_from_one_that_was_deleted(s3, versioned):
+def test_delete_marker_header_distinguishes_deleted_from_missing_key(s3, versioned):
     s3.delete_object(Bucket=versioned, Key="deleted")
     for key, said in (("deleted", "true"), ("missing", "false")):
         for call in (s3.get_object, s3.head_object):
@@ -224,13 +224,13 @@ def test_a_key_that_is_missing_is_told_from_one_that_was_deleted(s3, versioned):
             assert answer["HTTPHeaders"]["x-amz-delete-marker"] == said
 
 
-def test_there_are_no_torrents(s3, bucket):
+def test_get_object_torrent_returns_no_such_key(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k")
     answer = refused(s3.get_object_torrent, Bucket=bucket, Key="k")
     assert answer["Error"]["Code"] == "NoSuchKey"
 
 
-def test_tags_are_listed_by_their_keys(s3, bucket):
+def test_tags_are_sorted_by_key(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Tagging="b=1&a=2&c")
     tags = s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"]
     assert [(tag["Key"], tag["Value"]) for tag in tags] == [("a", "2"), ("b", "1"), ("c", "")]

@@ -1,4 +1,4 @@
-"""A bucket whose main site is another region answers reads and refuses writes."""
+"""A bucket whose main site is another region serves reads and refuses writes."""
 
 import pytest
 from botocore.exceptions import ClientError
@@ -32,7 +32,7 @@ def hold(bucket="held"):
         ("put_object_tagging", {"Tagging": {"TagSet": []}}),
     ],
 )
-def test_a_write_is_refused_until_the_hold_ends(s3, operation, more):
+def test_write_is_refused_until_write_hold_is_removed(s3, operation, more):
     hold()
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*main site is eu-west-1"):
         getattr(s3, operation)(Bucket="held", Key="a", **more)
@@ -41,7 +41,7 @@ def test_a_write_is_refused_until_the_hold_ends(s3, operation, more):
     getattr(s3, operation)(Bucket="held", Key="a", **more)
 
 
-def test_a_write_that_began_before_the_hold_is_not_committed(s3):
+def test_write_started_before_write_hold_is_not_committed(s3):
     bucket = selectors.get_bucket("held")
     entry = selectors.find_entry(bucket, "a")
     hold()
@@ -52,7 +52,7 @@ def test_a_write_that_began_before_the_hold_is_not_committed(s3):
     assert selectors.find_entry(bucket, "b") is None
 
 
-def test_a_hold_covers_a_bucket_that_arrives_later(s3):
+def test_write_hold_applies_to_bucket_created_later(s3):
     hold("later")
     s3.create_bucket(Bucket="later")
     assert selectors.get_bucket("later").writes_held_for == "eu-west-1"

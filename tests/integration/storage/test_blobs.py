@@ -1,4 +1,4 @@
-"""Bodies are whole or not there, and leave when nothing needs them."""
+"""Bodies are stored atomically and collected when nothing references them."""
 
 import hashlib
 import os
@@ -26,14 +26,14 @@ def incoming_files():
     return list(blobs.incoming_directory().iterdir())
 
 
-def test_a_small_body_stays_in_memory():
+def test_small_body_stays_in_memory():
     body = blobs.stage([b"he", b"llo"])
     assert body.inline == b"hello"
     assert body.md5_hex == hashlib.md5(b"hello").hexdigest()
     assert body.sha256_hex == hashlib.sha256(b"hello").hexdigest()
 
 
-def test_a_large_body_is_a_file_named_by_its_hash():
+def test_large_body_is_a_file_named_by_its_hash():
     body = blobs.stage(chunks(LARGE))
     assert body.inline is None
     assert not blobs.has_file(LARGE_SHA256)
@@ -43,13 +43,13 @@ def test_a_large_body_is_a_file_named_by_its_hash():
     assert b"".join(found) == LARGE[10:30]
 
 
-def test_a_discarded_body_leaves_nothing():
+def test_discarded_body_leaves_no_temporary_file():
     body = blobs.stage(chunks(LARGE))
     body.discard()
     assert incoming_files() == []
 
 
-def test_a_broken_upload_leaves_nothing():
+def test_interrupted_upload_leaves_no_temporary_file():
     def broken():
         yield LARGE
         raise ConnectionResetError("the client left")
@@ -59,21 +59,21 @@ def test_a_broken_upload_leaves_nothing():
     assert incoming_files() == []
 
 
-def test_a_body_over_the_limit_is_refused(settings):
+def test_body_over_the_limit_is_refused(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = 200_000
     with pytest.raises(EntityTooLarge):
         blobs.stage(chunks(LARGE))
     assert incoming_files() == []
 
 
-def test_a_body_that_is_needed_is_never_collected(put):
+def test_referenced_body_is_never_collected(put):
     put("kept", LARGE)
     for _ in range(3):
         garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).exists()
 
 
-def test_a_body_that_nothing_needs_goes_after_the_grace_period(put):
+def test_unreferenced_body_is_collected_after_grace_period(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
     assert garbage_collector.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
@@ -85,7 +85,7 @@ def test_a_body_that_nothing_needs_goes_after_the_grace_period(put):
     assert blobs.open_file(LARGE_SHA256) is None
 
 
-def test_a_body_that_is_needed_again_comes_back_from_the_trash(put):
+def test_body_referenced_again_is_restored_from_trash(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
     garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
@@ -95,7 +95,7 @@ def test_a_body_that_is_needed_again_comes_back_from_the_trash(put):
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
 
 
-def test_small_bodies_are_collected_likewise(put):
+def test_unreferenced_inline_bodies_are_collected(put):
     put("kept", b"kept")
     put("gone", b"gone")
     ObjectVersion.objects.filter(key="gone").delete()
@@ -104,11 +104,11 @@ def test_small_bodies_are_collected_likewise(put):
     assert InlineBody.objects.count() == 1
 
 
-def test_data_lies_in_the_data_directory():
+def test_body_files_are_stored_in_data_directory():
     assert str(blobs.file_path(LARGE_SHA256)).startswith(str(settings.RS3GW_DATA_DIR))
 
 
-def test_an_encrypted_body_may_be_as_large_as_any_other(settings):
+def test_size_limit_excludes_encryption_overhead(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE)
     body = blobs.stage(chunks(LARGE), key=KEY)
     stored = body.temporary.read_bytes()
@@ -121,14 +121,14 @@ def test_an_encrypted_body_may_be_as_large_as_any_other(settings):
 
 
 @pytest.mark.parametrize("key", [None, KEY], ids=["plain", "encrypted"])
-def test_a_byte_over_the_limit_is_refused(settings, key):
+def test_body_one_byte_over_limit_is_refused(settings, key):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE) - 1
     with pytest.raises(EntityTooLarge):
         blobs.stage(chunks(LARGE), key=key)
     assert incoming_files() == []
 
 
-def test_a_body_of_another_node_may_be_encrypted(settings):
+def test_size_limit_for_peer_bodies_allows_encryption_overhead(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE)
     stored = b"".join(encrypted_bodies.seal(chunks(LARGE), KEY, b"saltsalt"))
     body = blobs.stage_stored(chunks(stored))

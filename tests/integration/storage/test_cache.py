@@ -18,7 +18,7 @@ def read(monkeypatch):
     return cache.cached(lambda _: next(runs))
 
 
-def test_a_change_in_another_process_is_seen_at_once(read):
+def test_invalidation_by_another_process_takes_effect_immediately(read):
     assert [read("a"), read("a")] == [1, 1]
     change = "from rs3gw.common import cache; cache.forget()"
     subprocess.run([sys.executable, "-c", change], check=True, timeout=120)
@@ -26,19 +26,19 @@ def test_a_change_in_another_process_is_seen_at_once(read):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_what_was_read_before_the_commit_is_read_again_after_it(read):
+def test_value_cached_before_commit_is_reloaded_after_it(read):
     with transaction.atomic():
         cache.invalidate()
         assert read("a") == 1
     assert read("a") == 2
 
 
-def test_what_was_read_during_a_change_is_read_again(read):
+def test_value_loaded_during_invalidation_is_not_cached(read):
     slow = cache.cached(lambda name: (read(name), cache.forget())[0])
     assert [slow("a"), slow("a")] == [1, 2]
 
 
-def test_the_cache_is_bounded(read, monkeypatch):
+def test_cache_is_bounded(read, monkeypatch):
     monkeypatch.setattr(cache, "ENTRIES_MAX", 3)
     assert [read(name) for name in "abcda"] == [1, 2, 3, 4, 5]
     assert read("long" * 100) != read("long" * 100)

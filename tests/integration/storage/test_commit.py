@@ -1,4 +1,4 @@
-"""Group commit: durable together, failing alone, numbers without gaps."""
+"""Group commit: changes are synced together, fail separately and are numbered without gaps."""
 
 import threading
 
@@ -32,7 +32,7 @@ def in_threads(count, work):
     assert not errors
 
 
-def test_concurrent_changes_get_gap_free_numbers():
+def test_concurrent_changes_get_gapless_sequence_numbers():
     clock_shards.init_clock()
     taken = []
 
@@ -46,7 +46,7 @@ def test_concurrent_changes_get_gap_free_numbers():
     assert [stamp.hlc for stamp in by_seq] == sorted(stamp.hlc for stamp in taken)
 
 
-def test_a_failing_change_takes_no_neighbour_along():
+def test_failing_change_does_not_roll_back_rest_of_batch():
     clock_shards.init_clock()
     outcomes = {}
 
@@ -68,8 +68,8 @@ def test_a_failing_change_takes_no_neighbour_along():
     assert ClockShard.objects.get(shard=0).seq == 6
 
 
-def test_a_commit_that_fails_is_not_tried_again():
-    """What was not synced may look as if it had been, the second time."""
+def test_failed_commit_is_not_retried():
+    """On a retry, data that was never synced may appear to be synced."""
     clock_shards.init_clock()
     runs = []
 
@@ -86,27 +86,27 @@ def test_a_commit_that_fails_is_not_tried_again():
     assert ClockShard.objects.get(shard=0).seq == 0
 
 
-def test_a_change_knows_its_request_though_another_thread_runs_it():
+def test_request_id_propagates_to_commit_thread():
     ids = request_ids.begin()
     assert commit.run(request_ids.current) == ids
     request_ids.end()
 
 
-def test_the_clock_never_runs_backwards():
+def test_clock_never_runs_backwards():
     clock_shards.init_clock()
     first, _ = commit.run(lambda: rows.take_stamp(0, 2_000_000_000_000))
     second, _ = commit.run(lambda: rows.take_stamp(0, 1_000_000_000_000))
     assert second.hlc == first.hlc + 1
 
 
-def test_a_remote_timestamp_raises_the_clock():
+def test_remote_timestamp_advances_clock():
     clock_shards.init_clock()
     commit.run(lambda: rows.observe_clock(0, 2_000_000_000_000 << 16))
     stamp, _ = commit.run(lambda: rows.take_stamp(0, 1_000_000_000_000))
     assert stamp.hlc > 2_000_000_000_000 << 16
 
 
-def test_a_change_is_announced_when_other_connections_can_read_it():
+def test_commit_callback_runs_after_change_is_visible():
     clock_shards.init_clock()
     seen, announced = [], threading.Event()
 

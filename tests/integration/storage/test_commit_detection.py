@@ -1,4 +1,4 @@
-"""The mark of the database changes with every commit, and with nothing else."""
+"""The database's commit marker changes with every commit, and with nothing else."""
 
 import pytest
 from django.db import transaction
@@ -14,7 +14,7 @@ def write(address):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_mark_changes_when_anybody_commits():
+def test_commit_marker_changes_on_commit_by_any_connection():
     before = database.mark()
     assert before is not None
     assert SeedContact.objects.count() == 0
@@ -27,13 +27,13 @@ def test_the_mark_changes_when_anybody_commits():
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_transaction_has_no_mark_for_it_sees_what_it_wrote():
+def test_commit_marker_is_none_inside_transaction():
     with transaction.atomic():
         assert database.mark() is None
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_membership_is_read_again_only_after_a_commit():
+def test_membership_is_reloaded_only_after_commit():
     first = selectors.read()
     assert selectors.read().rows is first.rows
     write("one:1")

@@ -1,7 +1,7 @@
-"""Every node ends with the same records of conflicts, and what lost is kept for a while.
+"""Every node ends with the same conflict records, and losing values are kept for a while.
 
-Three nodes write one key; what they wrote is joined here in random orders. The records must be the
-same after each, and the same as when nodes heard of each other in good time.
+Three nodes write one key; their writes are merged here in random orders. The records must be the
+same after each, and the same as when the writes replicate without delay.
 """
 
 import random
@@ -127,7 +127,7 @@ def state_after(writes):
 
 @pytest.mark.parametrize("rule", ["", FIRST, MERGE, LARGEST])
 @pytest.mark.long
-def test_every_order_of_arrival_ends_with_the_same_records(bucket, rule):
+def test_conflict_records_are_independent_of_arrival_order(bucket, rule):
     Bucket.objects.update(resolution=rule, resolution_in_force=rule)
     seen = set()
     for seed in range(25):
@@ -142,7 +142,7 @@ def test_every_order_of_arrival_ends_with_the_same_records(bucket, rule):
     assert len(seen) == 2
 
 
-def test_the_strategy_of_the_bucket_says_what_readers_see(bucket):
+def test_bucket_strategy_selects_conflict_winner(bucket):
     one = entry_of(bucket, 1, 1, 30)
     two = entry_of(bucket, 2, 1, 20, size_bytes=99)
     for rule, winner in (("", 1), (FIRST, 2), (MERGE, 1), (LARGEST, 2)):
@@ -158,7 +158,7 @@ def test_the_strategy_of_the_bucket_says_what_readers_see(bucket):
                 transaction.set_rollback(True)
 
 
-def test_versions_that_are_concurrent_are_a_conflict_too(bucket):
+def test_concurrent_versions_are_recorded_as_conflict(bucket):
     Bucket.objects.update(resolution=FIRST)
     old = entry_of(bucket, 1, 1, 1, version_id="v0")
     early = entry_of(bucket, 1, 2, 2, version_id="v1", follows=[old])
@@ -172,7 +172,7 @@ def test_versions_that_are_concurrent_are_a_conflict_too(bucket):
     assert ConflictRecord.objects.get().is_standing
 
 
-def test_a_merging_bucket_shows_the_labels_of_all_values(bucket):
+def test_merge_strategy_combines_metadata_and_tags(bucket):
     Bucket.objects.update(resolution=MERGE)
     bucket.refresh_from_db()
     labels = ObjectHeaders(metadata={"a": "1", "b": "1"}, tags={"x": "1"})
@@ -188,7 +188,7 @@ def test_a_merging_bucket_shows_the_labels_of_all_values(bucket):
     assert ConflictRecord.objects.get().state == ConflictState.OPEN
 
 
-def test_what_lost_survives_a_later_write_and_the_collector(bucket, put, settings):
+def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, settings):
     settings.RS3GW_INLINE_BODY_MAX_BYTES = 0
     mine = put("k", b"mine")
     arrive(entry_of(bucket, 7, 1, 1))
@@ -208,7 +208,7 @@ def test_what_lost_survives_a_later_write_and_the_collector(bucket, put, setting
     assert not garbage_collector.is_referenced(mine.sha256)
 
 
-def test_a_change_of_strategy_reaches_conflicts_that_stand(bucket, monkeypatch):
+def test_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
     monkeypatch.setattr(versions, "BATCH_ROWS", 2)
     for number in range(5):
         pair = entry_of(bucket, 1, number + 1, 1), entry_of(bucket, 2, number + 1, 2)
@@ -221,7 +221,7 @@ def test_a_change_of_strategy_reaches_conflicts_that_stand(bucket, monkeypatch):
     assert versions.apply_strategies() == 0
 
 
-def test_a_value_that_comes_after_the_decision_is_kept_as_well(bucket):
+def test_value_arriving_after_resolution_is_kept(bucket):
     pair = entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2)
     decision = entry_of(bucket, 3, 1, 9, follows=pair)
     decision = replace(decision, settles=replace(decision.settles, by="anna"))
@@ -249,7 +249,7 @@ def test_conflicts_are_counted_once(bucket):
     assert (count.detected, count.resolved) == (1, 1)
 
 
-def test_a_resolver_that_is_missing_leaves_the_last_write_and_says_so(bucket):
+def test_missing_resolver_falls_back_to_last_write_and_reports_error(bucket):
     rule = '{"strategy":"custom","resolver":"shop.cheapest","version":"3"}'
     Bucket.objects.update(resolution=rule)
     arrive(entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2))
@@ -269,7 +269,7 @@ def endless(found):
         pass
 
 
-def test_a_registered_function_decides(bucket, settings):
+def test_custom_resolver_selects_winner(bucket, settings):
     settings.RS3GW_CONFLICT_RESOLVERS = [f"{__name__}.cheapest", f"{__name__}.endless"]
     strategy = resolution.checked(make_strategy("custom", f"{__name__}.cheapest"))
     assert strategy.version == "1"
@@ -281,7 +281,7 @@ def test_a_registered_function_decides(bucket, settings):
         resolution.checked(make_strategy("custom", f"{__name__}.endless"))
 
 
-def test_an_entry_is_read_as_it_was_kept(bucket):
+def test_entry_round_trips_through_json(bucket):
     entry = entry_of(bucket, 1, 1, 1, headers=ObjectHeaders(tags={"a": "b"}, owner="anna"))
     again = entry_from_json(entry_to_json(entry), bucket.pk, entry.last_modified)
     assert again == replace(entry, is_latest=False)

@@ -1,4 +1,4 @@
-"""A byte that rots inside a value of the index, which no database notices, is never served."""
+"""Corruption inside an index value, which no database detects, is never served."""
 
 import json
 
@@ -124,7 +124,7 @@ def readers(bucket, key):
 
 
 @pytest.mark.parametrize("column", COLUMNS)
-def test_a_value_that_rots_is_never_told(bucket, entry, column):
+def test_corrupt_column_is_never_returned(bucket, entry, column):
     sound = {name: read() for name, read in readers(bucket, "k").items()}
     assert all(sound.values())
     rot(column, entry.row_id)
@@ -144,13 +144,13 @@ def test_a_value_that_rots_is_never_told(bucket, entry, column):
 
 
 @pytest.mark.parametrize("column", ["version_id", "actor", "seq", "hlc", "context", "state"])
-def test_a_write_does_not_build_on_what_is_rotten(bucket, entry, column):
+def test_write_over_corrupt_row_raises(bucket, entry, column):
     rot(column, entry.row_id)
     with pytest.raises(EntryDamaged):
         write(bucket, "k")
 
 
-def test_a_write_puts_a_wrong_mark_right(bucket):
+def test_write_repairs_wrong_is_latest_flag(bucket):
     first = write(bucket, "k", version_id="v1")
     second = write(bucket, "k", version_id="v2")
     rot("is_latest", first.row_id)
@@ -160,14 +160,14 @@ def test_a_write_puts_a_wrong_mark_right(bucket):
     assert len(rows.read_entries(list(marks))) == 3
 
 
-def test_who_walks_over_the_index_goes_past_what_is_rotten(bucket, entry):
+def test_index_scan_skips_corrupt_rows(bucket, entry):
     other = write(bucket, "k2")
     rot("etag", entry.row_id)
     found = rows.intact_entries(rows.read_rows([entry.row_id, other.row_id]))
     assert [entry.key for entry in found] == ["k2"]
 
 
-def test_bytes_that_are_no_text_are_damage_too(bucket, entry):
+def test_invalid_utf8_is_detected_as_corruption(bucket, entry):
     if connection.vendor != "sqlite":
         # PostgreSQL takes no such bytes, and its driver refuses to read them.
         return
@@ -178,7 +178,7 @@ def test_bytes_that_are_no_text_are_damage_too(bucket, entry):
             read()
 
 
-def test_rows_that_are_changed_rightly_keep_their_sums(bucket, entry):
+def test_legitimate_updates_keep_row_checksums_valid(bucket, entry):
     tags = Attribute(TAGGING, {"colour": "red", "a": "ä"}, Stamp(9, 9, 2**60))
     commit.run(lambda: attributes.write(VersionDot(entry.actor, entry.seq), tags))
     assert selectors.find_entry(bucket, "k").headers.tags == {"colour": "red", "a": "ä"}
@@ -190,7 +190,7 @@ def test_rows_that_are_changed_rightly_keep_their_sums(bucket, entry):
     assert ObjectVersion.objects.exclude(entry_sum=None).exists()
 
 
-def test_rows_from_before_there_were_sums_are_served_and_get_some(bucket, entry):
+def test_rows_without_checksums_are_served_and_backfilled(bucket, entry):
     compact = json.dumps({"owner": "olga", "cache_control": "no-store"}, separators=(",", ":"))
     old = ObjectVersion.objects.filter(pk=entry.row_id)
     old.update(listed_sum=None, entry_sum=None)
@@ -205,7 +205,7 @@ def test_rows_from_before_there_were_sums_are_served_and_get_some(bucket, entry)
     assert row_sums.check_next_rows(0) == (entry.row_id, [entry.row_id])
 
 
-def test_no_row_gets_sums_while_the_former_release_may_still_run(bucket, monkeypatch):
+def test_checksum_backfill_waits_while_older_release_may_run(bucket, monkeypatch):
     monkeypatch.setattr(damaged_rows, "sums_begin_at", lambda: clock.now() + 5)
     entry = write(bucket, "k")
     row_sums.check_next_rows(0)
@@ -215,7 +215,7 @@ def test_no_row_gets_sums_while_the_former_release_may_still_run(bucket, monkeyp
     assert ObjectVersion.objects.get().entry_sum is not None
 
 
-def test_a_small_body_that_rots_is_not_read_and_comes_back_with_the_next_write(bucket, entry):
+def test_corrupt_inline_body_is_not_served_and_rewrite_repairs_it(bucket, entry):
     InlineBody.objects.update(data=b"tesu")
     assert rows.read_inline(entry.sha256) is None
     write(bucket, "k2")
@@ -245,10 +245,10 @@ values = st.recursive(
     context=st.dictionaries(st.integers(1, 2**62), st.integers(1, 2**62), max_size=4),
     content_type=texts,
 )
-def test_sums_outlive_the_way_through_the_database(
+def test_row_checksums_survive_database_round_trip(
     bucket, key, metadata, tags, acl, checksums, context, content_type
 ):
-    """Finds: a form of text or numbers that a database gives back in another one."""
+    """Catches text or numbers that a database returns in a different representation."""
     part = PartInfo(number=1, size_bytes=5, etag="e", sha256="s", checksums=checksums)
     headers = ObjectHeaders(content_type=content_type, acl=acl, metadata=metadata, tags=tags)
     written = Entry(

@@ -1,4 +1,4 @@
-"""What is read of a file is what was written, or an error."""
+"""Reading a file returns the bytes that were written, or raises an error."""
 
 import hashlib
 import os
@@ -30,26 +30,26 @@ def flip(path, place):
         file.write(bytes([DATA[place] ^ 4]))
 
 
-def test_any_part_can_be_read(path):
+def test_any_range_can_be_read(path):
     for start, length in [(0, SIZE), (0, 1), (SIZE - 1, 1), (4 * 2**20 - 3, 6), (1000, 5 * 2**20)]:
         assert read(start, length) == DATA[start : start + length]
 
 
-def test_a_part_is_read_as_long_as_its_own_blocks_are_sound(path):
+def test_range_is_readable_if_its_own_blocks_are_intact(path):
     flip(path, 8 * 2**20)
     assert read(0, 7 * 2**20) == DATA[: 7 * 2**20]
     with pytest.raises(OSError, match="hash does not match"):
         read(8 * 2**20 + 100, 1)
 
 
-def test_what_rots_after_a_read_is_noticed_by_the_next(path):
+def test_corruption_after_read_is_detected_by_next_read(path):
     assert read() == DATA
     flip(path, 12)
     with pytest.raises(OSError, match="hash does not match"):
         read(0, 10)
 
 
-def test_nothing_rotten_is_yielded_before_the_error(path):
+def test_no_corrupt_bytes_are_yielded_before_error(path):
     flip(path, SIZE - 1)
     found = b""
     with pytest.raises(OSError, match="hash does not match"):
@@ -60,7 +60,7 @@ def test_nothing_rotten_is_yielded_before_the_error(path):
 
 
 @pytest.mark.parametrize("sums", [None, b"", b"x" * 88])
-def test_sums_that_are_lost_or_rotten_are_made_again(path, sums):
+def test_missing_or_corrupt_block_checksums_are_recomputed(path, sums):
     os.removexattr(path, file_sums.ATTRIBUTE)
     if sums is not None:
         os.setxattr(path, file_sums.ATTRIBUTE, sums)
@@ -71,7 +71,7 @@ def test_sums_that_are_lost_or_rotten_are_made_again(path, sums):
         read(5, 10)
 
 
-def test_a_disk_without_attributes_does_as_well(path, monkeypatch):
+def test_corruption_is_detected_without_xattr_support(path, monkeypatch):
     os.removexattr(path, file_sums.ATTRIBUTE)
     monkeypatch.setattr(file_sums, "ATTRIBUTE", "nowhere.sums")
     hashed = []

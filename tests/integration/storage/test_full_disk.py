@@ -16,7 +16,9 @@ from rs3gw.storage.errors import StorageFull
 @pytest.mark.parametrize(
     ("free_bytes", "age_seconds", "stays"), [(0, 90, False), (0, 0, True), (2**31, 90, True)]
 )
-def test_an_unused_body_goes_early_only_there(db, monkeypatch, free_bytes, age_seconds, stays):
+def test_unreferenced_body_is_collected_early_only_on_full_disk(
+    db, monkeypatch, free_bytes, age_seconds, stays
+):
     body = blobs.stage([os.urandom(100_000)])
     body.install()
     disk = SimpleNamespace(free=free_bytes, total=2**40)
@@ -27,7 +29,7 @@ def test_an_unused_body_goes_early_only_there(db, monkeypatch, free_bytes, age_s
 
 
 @pytest.mark.parametrize("size_bytes", [1, 100_000])
-def test_uploads_leave_room_for_deletes(db, monkeypatch, request, size_bytes):
+def test_uploads_leave_disk_reserve_for_deletes(db, monkeypatch, request, size_bytes):
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=2**20, total=2**40))
     disk_reserve.has_room_in_database.cache_clear()
     request.addfinalizer(disk_reserve.has_room_in_database.cache_clear)

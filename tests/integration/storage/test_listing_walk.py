@@ -29,22 +29,22 @@ def walk(bucket, **options):
         start_after = page.next_start_after
 
 
-def test_keys_come_in_the_order_of_their_bytes(full):
+def test_keys_are_listed_in_byte_order(full):
     assert walk(full) == sorted(KEYS, key=str.encode)
 
 
 @pytest.mark.parametrize("max_keys", [1, 2, 3, 1000])
-def test_pages_add_up_to_the_whole(full, max_keys):
+def test_paginated_listing_returns_every_key(full, max_keys):
     assert walk(full, max_keys=max_keys) == sorted(KEYS, key=str.encode)
 
 
 @pytest.mark.parametrize("max_keys", [1, 2, 1000])
-def test_groups_are_given_once(full, max_keys):
+def test_common_prefixes_are_listed_once(full, max_keys):
     expected = sorted({k.partition("/")[0] + "/" if "/" in k else k for k in KEYS}, key=str.encode)
     assert walk(full, delimiter="/", max_keys=max_keys) == expected
 
 
-def test_a_prefix_limits_the_walk(full):
+def test_prefix_filters_listing(full):
     assert walk(full, prefix="a") == ["a", "a+", "a/b", "a/c"]
     assert walk(full, prefix="b/", delimiter="/") == ["b/d/", "b/f"]
     assert walk(full, prefix="nothing") == []
@@ -52,7 +52,7 @@ def test_a_prefix_limits_the_walk(full):
 
 @pytest.mark.parametrize("delimiter", ["", "/"])
 @pytest.mark.parametrize("max_keys", [0, 3, 1000])
-def test_what_clients_are_told_is_what_is_there(full, delimiter, max_keys):
+def test_list_lines_matches_list_keys(full, delimiter, max_keys):
     where = {
         "bucket": full,
         "prefix": "a",
@@ -67,12 +67,12 @@ def test_what_clients_are_told_is_what_is_there(full, delimiter, max_keys):
     assert told == known
 
 
-def test_a_deleted_key_is_not_listed(full):
+def test_deleted_key_is_not_listed(full):
     ObjectVersion.objects.filter(key="c").update(state="tombstone", listed_sum=None)
     assert "c" not in walk(full)
 
 
-def test_a_large_group_costs_one_seek(bucket, put):
+def test_large_common_prefix_is_skipped_with_one_seek(bucket, put):
     for number in range(30):
         put(f"logs/{number:03}")
     put("zebra")
@@ -85,7 +85,7 @@ def test_a_large_group_costs_one_seek(bucket, put):
     assert len(queries) <= 3
 
 
-def test_many_large_groups_cost_few_rows(bucket, put, monkeypatch):
+def test_listing_many_large_common_prefixes_reads_few_rows(bucket, put, monkeypatch):
     model = put("g00/000")
     row = ObjectVersion.objects.get(pk=model.row_id)
     ObjectVersion.objects.bulk_create(
@@ -105,7 +105,7 @@ def replaced(row, **values):
     return ObjectVersion(**fields | {"id": None, "listed_sum": None} | values)
 
 
-def test_a_bucket_read_by_statement_is_the_one_the_orm_reads(bucket):
+def test_bucket_from_raw_sql_equals_orm_instance(bucket):
     fast = selectors.get_bucket(bucket.name)
     slow = Bucket.objects.get(pk=bucket.pk)
     for field in Bucket._meta.concrete_fields:

@@ -17,7 +17,7 @@ def without_returning(bucket, monkeypatch):
         assert [query for query in queries if "RETURNING" in query["sql"]] == []
 
 
-def test_objects_are_written_and_replaced(without_returning, bucket, put):
+def test_objects_are_written_and_replaced_without_returning_clause(without_returning, bucket, put):
     put("key", b"old")
     [old] = rows.read_siblings(bucket.pk, "key")
     put("key", b"new")
@@ -25,7 +25,7 @@ def test_objects_are_written_and_replaced(without_returning, bucket, put):
     assert new.stamp.seq == old.stamp.seq + 1
 
 
-def test_positions_and_notifications_are_numbered(without_returning):
+def test_sequence_numbers_are_assigned_without_returning_clause(without_returning):
     assert rows.take_position(0) + 1 == rows.take_position(0)
     items = [queue.append("hook", "stream", 7, "rule", "{}") for _ in range(2)]
     assert [(item.number, item.hlc) for item in items] == [(1, 7), (2, 8)]

@@ -1,4 +1,4 @@
-"""A body that breaks off goes on where it stopped, and only whole ones get their name."""
+"""An interrupted body transfer resumes, and only a complete body is installed."""
 
 import hashlib
 import os
@@ -25,7 +25,7 @@ def half():
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_what_came_before_a_break_is_kept_and_completed():
+def test_interrupted_transfer_is_kept_and_resumed():
     assert blobs.received_bytes(SHA256) == HALF
     assert not blobs.has_file(SHA256)
 
@@ -36,7 +36,7 @@ def test_what_came_before_a_break_is_kept_and_completed():
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_a_completed_body_has_the_block_checksums_of_an_uploaded_one():
+def test_resumed_body_has_same_block_checksums_as_uploaded_body():
     """Without them, its first read would hash the whole file."""
     uploaded = blobs.stage([BODY])
 
@@ -47,12 +47,12 @@ def test_a_completed_body_has_the_block_checksums_of_an_uploaded_one():
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_a_sender_that_begins_earlier_replaces_what_follows():
+def test_transfer_can_resume_from_earlier_offset():
     assert blobs.receive_rest(SHA256, 10, [BODY[10:]]) == len(BODY)
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_wrong_bytes_get_no_name_and_are_not_kept():
+def test_body_with_wrong_hash_is_discarded():
     with pytest.raises(BodyMismatch):
         blobs.receive_rest(SHA256, HALF, [b"something else"])
     assert blobs.received_bytes(SHA256) == 0
@@ -60,14 +60,14 @@ def test_wrong_bytes_get_no_name_and_are_not_kept():
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_nobody_goes_on_behind_what_is_here():
+def test_resume_offset_beyond_received_bytes_is_refused():
     with pytest.raises(BodyMismatch, match=f"Only {HALF} bytes"):
         blobs.receive_rest(SHA256, HALF + 1, [BODY[HALF + 1 :]])
     assert blobs.received_bytes(SHA256) == HALF
 
 
 @pytest.mark.usefixtures("db")
-def test_a_second_sender_of_the_same_body_is_sent_away():
+def test_concurrent_transfer_of_same_body_is_refused():
     def chunks():
         yield BODY[:HALF]
         with pytest.raises(BodyBusy):
@@ -79,7 +79,7 @@ def test_a_second_sender_of_the_same_body_is_sent_away():
 
 
 @pytest.mark.usefixtures("db", "half")
-def test_a_body_of_which_nothing_more_comes_is_deleted():
+def test_abandoned_partial_body_is_collected():
     path = next(blobs.incoming_directory().iterdir())
     now = path.stat().st_mtime + 100
     garbage_collector.collect(now=now, grace_seconds=200)
@@ -89,7 +89,7 @@ def test_a_body_of_which_nothing_more_comes_is_deleted():
 
 
 @pytest.mark.usefixtures("db")
-def test_a_part_that_is_asked_about_again_is_not_collected():
+def test_renewed_body_is_not_collected():
     blobs.receive_rest(SHA256, 0, [BODY])
     os.utime(blobs.file_path(SHA256), (0, 0))
     blobs.renew(SHA256)

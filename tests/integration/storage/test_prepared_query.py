@@ -13,7 +13,7 @@ from rs3gw.common.prepared_query import prepared
 pytestmark = pytest.mark.django_db
 
 
-def test_instances_have_their_dates_json_and_annotations():
+def test_prepared_query_converts_dates_json_and_annotations():
     lanes = prepared(Lane.objects.annotate(is_evicted=Exists(Eviction.objects.all())))
     pairings = prepared(RegionPairing.objects.filter(region__startswith="eu"))
     assert (lanes(), pairings()) == ([], [])
@@ -30,7 +30,7 @@ def test_instances_have_their_dates_json_and_annotations():
     assert [(one.region, one.shares) for one in pairings()] == [("eu-west-1", {"users": 7})]
 
 
-def test_tuples_keep_order_and_limit():
+def test_prepared_values_list_keeps_order_and_limit():
     last = prepared(RegionPairing.objects.order_by("-region").values_list("shares", "region")[:2])
     for name in "abc":
         RegionPairing.objects.create(region=name, shares={name: 1})

@@ -118,7 +118,7 @@ def test_body_store_does_not_follow_redirects(server):
     assert [request.command for request in server.requests] == ["GET", "HEAD"]
 
 
-def test_body_store_signs_again_for_the_region_that_the_server_names(server):
+def test_body_store_signs_again_for_region_named_by_server(server):
     def respond(request):
         if "/eu-west-1/" in request.headers["Authorization"]:
             return 200, {}, [b"node-1"]

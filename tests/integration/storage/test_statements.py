@@ -1,4 +1,4 @@
-"""Statements that go straight to the driver behave like those of the framework."""
+"""Raw SQL sent straight to the driver behaves like SQL sent through Django."""
 
 import threading
 
@@ -21,7 +21,7 @@ def odd(db):
         database.execute(_ADD, (shard, 100 + shard))
 
 
-def test_rows_are_found_and_a_per_cent_sign_is_one(odd):
+def test_raw_sql_returns_rows_and_keeps_literal_percent_sign(odd):
     assert database.fetch_one(_COUNT, (1,)) == (2,)
     assert database.fetch_all("SELECT shard FROM storage_clockshard ORDER BY 1", ()) == [
         (1,),
@@ -31,7 +31,7 @@ def test_rows_are_found_and_a_per_cent_sign_is_one(odd):
     assert database.fetch_one("SELECT shard FROM storage_clockshard WHERE shard = %s", (9,)) is None
 
 
-def test_errors_are_those_of_the_framework(odd):
+def test_raw_sql_raises_django_exceptions(odd):
     with pytest.raises(IntegrityError), transaction.atomic():
         database.execute(_ADD, (1, 7))
     with pytest.raises((OperationalError, ProgrammingError)), transaction.atomic():
@@ -39,14 +39,14 @@ def test_errors_are_those_of_the_framework(odd):
     assert database.fetch_one(_COUNT, (1,)) == (2,)
 
 
-def test_what_counts_queries_counts_them(odd):
+def test_raw_sql_is_seen_by_query_capture(odd):
     with CaptureQueriesContext(connection) as queries:
         database.fetch_one(_COUNT, (1,))
     assert len(queries) == 1
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_write_by_itself_waits_for_its_turn():
+def test_write_outside_transaction_waits_for_write_lock():
     """SQLite would fail instead: the lock of all writers is taken for it."""
     ClockShard.objects.all().delete()
     done = threading.Event()

@@ -121,7 +121,7 @@ def there(tier):
     return [f"{tier.folder}{copy}" for copy in classes.open_store(tier).page()[0]]
 
 
-def test_a_shared_body_stays_until_all_its_objects_have_moved(tier):
+def test_shared_body_stays_until_all_its_objects_have_moved(tier):
     name = put("old/a").sha256
     put("old/b")
     put("new")
@@ -135,7 +135,7 @@ def test_a_shared_body_stays_until_all_its_objects_have_moved(tier):
     assert (len(there(tier)), read("old/b")) == (1, DATA)
 
 
-def test_a_move_is_a_bucket_notification():
+def test_transition_sends_bucket_notification():
     with webhooks.webhook() as hook:
         targets.save("hook", {"endpoint": hook.url}, author="")
         webhooks.subscribe(client_of_views(), webhooks.rule("hook", "s3:LifecycleTransition"))
@@ -148,7 +148,7 @@ def test_a_move_is_a_bucket_notification():
     assert record["lifecycleEventData"]["transitionEventData"]["destinationStorageClass"] == "COLD"
 
 
-def test_a_copy_made_during_the_move_survives_its_source(tier):
+def test_copy_made_during_move_survives_source_deletion(tier):
     before = put("old/a")
     run()
     object_writes.copy_object(bucket=photos(), key="new", source=before, headers=before.headers)
@@ -160,7 +160,7 @@ def test_a_copy_made_during_the_move_survives_its_source(tier):
     assert (there(tier), read("new")) == ([], DATA)
 
 
-def test_a_job_goes_on_where_its_turn_ended(tier):
+def test_move_job_resumes_from_checkpoint(tier):
     names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
     started = job.start()
     for _ in range(10):
@@ -169,7 +169,7 @@ def test_a_job_goes_on_where_its_turn_ended(tier):
     assert not any(map(blobs.has_file, names))
 
 
-def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
+def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch):
     entries = [put("old/a"), put("old/b")]
     put("old/deleted")
     write, written = moved_versions.write, []
@@ -189,7 +189,7 @@ def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
 
 
 @pytest.mark.parametrize("brings_back", [True, False])
-def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
+def test_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
     name = put("old/a").sha256
     with monkeypatch.context() as killed:
         killed.setattr(moved_versions, "write", lambda *_: False)
@@ -205,7 +205,7 @@ def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, b
 
 
 @pytest.mark.parametrize("is_missing", [True, False])
-def test_the_last_good_copy_of_equal_objects_is_not_lost_with_its_object(tier, minio, is_missing):
+def test_last_intact_copy_of_duplicate_objects_survives_delete(tier, minio, is_missing):
     put("old/a")
     [copy] = moved_versions.copies_of(put("old/b"), 1)
     run()
@@ -229,7 +229,7 @@ def withdraw(entry):
     return send_again
 
 
-def test_a_replica_that_returns_survives_an_equal_object(tier):
+def test_resent_replica_survives_deletion_of_duplicate_object(tier):
     put("old/a")
     replica = put("old/b")
     run()
@@ -242,7 +242,7 @@ def test_a_replica_that_returns_survives_an_equal_object(tier):
     assert (read("old/b"), len(there(tier))) == (DATA, 1)
 
 
-def test_a_replica_that_returns_is_not_in_a_removed_class(tier):
+def test_resent_replica_is_not_assigned_to_removed_class(tier):
     replica = put("old/a")
     run()
     send_again = withdraw(replica)
@@ -252,7 +252,7 @@ def test_a_replica_that_returns_is_not_in_a_removed_class(tier):
     assert selectors.find_entry(photos(), "old/a").headers.tier == ""
 
 
-def test_a_version_that_an_import_writes_again_can_come_back(tier):
+def test_reimported_version_can_be_moved_back(tier):
     put("old/a")
     run()
     moved = selectors.find_entry(photos(), "old/a")
@@ -264,7 +264,7 @@ def test_a_version_that_an_import_writes_again_can_come_back(tier):
     assert (there(tier), read("old/a")) == ([], DATA)
 
 
-def test_a_copy_survives_the_delete_of_its_source_during_the_request(tier):
+def test_copy_survives_the_delete_of_its_source_during_the_request(tier):
     put("old/a")
     run()
     source = selectors.find_entry(photos(), "old/a")
@@ -291,7 +291,7 @@ def test_objects_stay_in_their_class_while_its_endpoint_is_paused(tier, minio, s
     assert (there(tier), read("old/a")) == ([], DATA)
 
 
-def test_an_object_moves_on_to_a_colder_class_only(tier):
+def test_object_transitions_only_to_colder_class(tier):
     put("old/a")
     run()
     colder = move_to("GLACIER")
@@ -302,7 +302,7 @@ def test_an_object_moves_on_to_a_colder_class_only(tier):
     assert read("old/a") == DATA
 
 
-def test_a_damaged_file_is_not_moved(tier):
+def test_damaged_file_is_not_moved(tier):
     blobs.file_path(put("old/a").sha256).write_bytes(bytes(len(DATA)))
     put("old/b", DATA[1:])
     run()
@@ -311,7 +311,7 @@ def test_a_damaged_file_is_not_moved(tier):
     assert ("class_fails", "COLD") in measuring.take()
 
 
-def test_a_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
+def test_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
     name = put("old/a").sha256
     run()
     size = classes.cost(tier).stored_bytes
@@ -324,7 +324,7 @@ def test_a_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
     assert (blobs.has_file(name), read("old/a")) == (False, DATA)
 
 
-def test_the_scrub_finds_a_missing_copy(tier, minio):
+def test_scrub_finds_a_missing_copy(tier, minio):
     put("old/a")
     put("old/b", DATA[1:])
     run()
@@ -334,7 +334,7 @@ def test_the_scrub_finds_a_missing_copy(tier, minio):
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
 
 
-def test_a_backup_has_moved_objects_and_a_restored_node_deletes_nothing(tier):
+def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     name = put("old/a").sha256
     run()
     assert not backup.create(io.BytesIO(), KEY, has_bodies=True, has_moved=False).totals.bodies
@@ -353,7 +353,7 @@ def test_a_backup_has_moved_objects_and_a_restored_node_deletes_nothing(tier):
     assert [name in key for key in there(tier)] == [False]
 
 
-def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
+def test_class_and_endpoint_cannot_be_removed_while_they_hold_objects(tier, minio):
     region = connect(minio.url)
     put("old/a")
     run()
@@ -374,14 +374,14 @@ def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
         handlers.of("lifecycle").write(photos(), document.replace("COLD", "X"), author="")
 
 
-def test_objects_stay_readable_if_another_node_removed_the_endpoint_meanwhile():
+def test_objects_stay_readable_after_peer_removes_endpoint():
     put("old/a")
     run()
     delete_register(scope=REGION_SCOPE, name="far")
     assert read("old/a") == DATA
 
 
-def test_admin_rest_and_configuration_file(client, minio):
+def test_storage_class_is_managed_in_admin_rest_and_configuration_file(client, minio):
     client.force_login(get_user_model().objects.create_superuser("admin"))
     page, place = "/admin/replication/storageclass/", {"endpoint": "far", "bucket": "cold"}
     assert client.post(f"{page}add/", {"name": "A", **place}).status_code == 302
@@ -520,7 +520,7 @@ def test_intelligent_tiering_with_an_archive_tier_is_refused(tier, far_client, m
         classes.change(tier, endpoint_class="INTELLIGENT_TIERING", author="")
 
 
-def test_older_member_blocks_an_endpoint_class_and_its_registers_apply(tier, monkeypatch):
+def test_older_member_blocks_endpoint_class_but_its_updates_apply(tier, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
     with pytest.raises(ControlError, match="Upgrade node-2 first"):
         classes.change(tier, endpoint_class=REDUCED, author="")

@@ -23,18 +23,18 @@ def counted(put, bucket):
     return bucket
 
 
-def test_a_bucket_without_changes_is_not_counted_again(counted):
+def test_unchanged_bucket_is_not_recounted(counted):
     assert BucketUsage.objects.get().object_count == 1
     assert measure() == 0
 
 
-def test_a_bucket_is_counted_again_after_a_write(counted, put):
+def test_bucket_is_recounted_after_write(counted, put):
     put("b")
     assert measure() == 1
     assert BucketUsage.objects.get().object_count == 2
 
 
-def test_a_write_that_is_committed_after_a_later_one_is_counted(counted, put):
+def test_write_committed_out_of_order_is_counted(counted, put):
     put("b")
     measure()
     # As if this row had been invisible until now: it is no newer than what was counted.
@@ -43,7 +43,7 @@ def test_a_write_that_is_committed_after_a_later_one_is_counted(counted, put):
     assert BucketUsage.objects.get().object_count == 2
 
 
-def test_writes_while_the_worker_was_away_are_counted(counted, put):
+def test_writes_during_worker_downtime_are_counted(counted, put):
     process_state.reset()
     assert measure() == 0
     put("b")
@@ -51,7 +51,7 @@ def test_writes_while_the_worker_was_away_are_counted(counted, put):
     assert measure() == 1
 
 
-def test_a_count_does_not_hold_for_ever(counted):
+def test_stale_usage_is_recounted(counted):
     long_ago = clock.utcnow() - usage.RECOUNT_AFTER - timedelta(seconds=1)
     BucketUsage.objects.update(measured_at=long_ago)
     assert measure() == 1

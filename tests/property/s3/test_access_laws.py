@@ -1,4 +1,4 @@
-"""Laws of the decision: what holds whatever documents and lists there are."""
+"""Properties of access decisions that hold for all policies and ACLs."""
 
 import json
 from dataclasses import replace
@@ -53,32 +53,32 @@ WIDE_OPEN = Acl("1", (Grant(ALL_USERS, "FULL_CONTROL"),))
 
 
 @given(questions)
-def test_a_deny_in_the_bucket_policy_wins_whatever_else_stands(question):
+def test_deny_in_bucket_policy_always_wins(question):
     before = question.bucket_policy.statements if question.bucket_policy else ()
     denied = Policy(before + DENY_ALL.statements)
     assert not decide(replace(question, bucket_policy=denied))
 
 
 @given(questions)
-def test_a_deny_in_a_policy_of_the_user_wins_whatever_else_stands(question):
+def test_deny_in_user_policy_always_wins(question):
     denied = replace(question, user_policies=(*question.user_policies, DENY_USER))
     assert not (question.principal.is_user and decide(denied))
 
 
 @given(questions)
-def test_the_order_of_policies_does_not_matter(question):
+def test_order_of_policies_does_not_matter(question):
     turned = replace(question, user_policies=question.user_policies[::-1])
     assert decide(turned) == decide(question)
 
 
 @given(questions)
-def test_strangers_get_nothing_without_a_policy_or_a_list(question):
+def test_other_accounts_are_denied_without_policy_or_acl(question):
     bare = replace(question, bucket_policy=None, bucket_acl=None, object_acl=None, object_owner="1")
     assert question.principal.account == "1" or not decide(bare)
 
 
 @given(questions)
-def test_more_grants_never_refuse(question):
+def test_adding_acl_grants_never_removes_access(question):
     def wide(acl):
         return WIDE_OPEN if acl is None else Acl(acl.owner, acl.grants + WIDE_OPEN.grants)
 
@@ -95,14 +95,14 @@ def test_blocking_public_access_never_allows_more(question):
 
 
 @given(questions)
-def test_lists_say_nothing_where_the_bucket_owner_is_enforced(question):
+def test_acls_have_no_effect_with_bucket_owner_enforced(question):
     enforced = replace(question, ownership="BucketOwnerEnforced")
     silent = replace(enforced, bucket_acl=None, object_acl=None, object_owner="1")
     assert decide(enforced) == decide(silent)
 
 
 @given(questions)
-def test_an_anonymous_request_is_allowed_no_more_than_anybody_who_signs(question):
+def test_anonymous_access_never_exceeds_authenticated_access(question):
     nobody = replace(question, principal=PEOPLE[0])
     signed = replace(question, principal=Principal("3", "3"))
     assert not decide(nobody) or decide(signed)

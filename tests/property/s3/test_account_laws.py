@@ -1,4 +1,4 @@
-"""Laws of what users, their names and their policies may be."""
+"""Properties of the validation of user IDs, names and policies."""
 
 import json
 from urllib.parse import quote, urlsplit
@@ -31,19 +31,19 @@ def malformed(text):
 
 
 @given(IDS)
-def test_an_id_of_the_alphabet_is_usable_unless_it_means_another_path(user_id):
+def test_id_of_allowed_characters_is_valid_except_dot_segments(user_id):
     assert (checks.user_id_problem(user_id) == "") == (user_id not in {".", ".."})
 
 
 @given(st.text(), st.sampled_from("/%\n\0 é:#?&<"), st.text())
-def test_an_id_with_another_character_is_refused(before, strange, after):
+def test_id_with_disallowed_character_is_refused(before, strange, after):
     assert checks.user_id_problem(before + strange + after)
     assert checks.policy_name_problem(before + strange + after)
     assert checks.access_key_id_problem(before + strange + after)
 
 
 @given(IDS)
-def test_a_usable_id_names_its_own_path(user_id):
+def test_valid_id_needs_no_url_escaping(user_id):
     path = f"/api/s3-users/{quote(user_id, safe='@=+')}/"
 
     assert urlsplit(path).path == path
@@ -51,24 +51,24 @@ def test_a_usable_id_names_its_own_path(user_id):
 
 
 @given(st.text(max_size=140))
-def test_a_usable_name_comes_through_xml_unchanged(name):
+def test_valid_display_name_round_trips_through_xml(name):
     if checks.display_name_problem(name) == "":
         element = ElementTree.fromstring(xml.tag("DisplayName", name))
         assert element.text == name
 
 
 @given(st.text())
-def test_any_text_is_a_policy_or_is_refused(text):
+def test_arbitrary_text_parses_as_policy_or_is_refused(text):
     assert malformed(text) in {True, False}
 
 
 @given(JSON)
-def test_what_has_no_statement_is_no_policy(document):
+def test_policy_without_statement_is_malformed(document):
     assert malformed(json.dumps(document))
 
 
 @given(st.integers(min_value=-3, max_value=3))
-def test_the_size_of_a_policy_is_bounded_in_bytes(over):
+def test_policy_size_limit_counts_bytes(over):
     statement = {"Sid": "", "Effect": "Allow", "Action": "s3:*", "Resource": "*"}
     empty = json.dumps({"Statement": [statement]})
     room = POLICY_BYTES_MAX - len(empty) + over

@@ -1,4 +1,4 @@
-"""Laws of access control lists."""
+"""Properties of access control lists."""
 
 import json
 
@@ -37,17 +37,17 @@ def groups_first(acl):
 
 
 @given(acls)
-def test_a_list_is_read_from_the_document_it_is_written_as(acl):
+def test_acl_round_trips_through_xml(acl):
     assert parse_acl(acl_xml(acl, str.upper), EVERYONE) == groups_first(acl)
 
 
 @given(acls)
-def test_a_list_is_read_from_the_json_it_is_stored_as(acl):
+def test_acl_round_trips_through_json(acl):
     assert from_json(json.loads(json.dumps(to_json(acl)))) == acl
 
 
 @given(st.sampled_from(sorted(CANNED_ACLS)), ids, ids)
-def test_a_canned_list_survives_document_and_header(name, owner, bucket_owner):
+def test_canned_acl_round_trips_through_xml_and_header(name, owner, bucket_owner):
     acl = canned_acl(name, owner=owner, bucket_owner=bucket_owner)
     assert parse_acl(acl_xml(acl, str), EVERYONE) == groups_first(acl)
     headers = {"x-amz-acl": name}
@@ -57,7 +57,7 @@ def test_a_canned_list_survives_document_and_header(name, owner, bucket_owner):
 
 @given(st.lists(st.builds(Grant, st.text("abc", min_size=1) | st.sampled_from(sorted(GROUPS)),
                           st.sampled_from(PERMISSIONS)), min_size=1, max_size=6))  # fmt: skip
-def test_grants_survive_headers(found):
+def test_grants_round_trip_through_headers(found):
     headers = {}
     for grant in found:
         kind = "uri" if grant.grantee in GROUPS else "id"
@@ -69,7 +69,7 @@ def test_grants_survive_headers(found):
 
 
 @given(acls, people, st.sampled_from(PERMISSIONS))
-def test_full_control_is_every_permission_and_more_grants_never_take_away(acl, who, permission):
+def test_full_control_implies_all_permissions_and_grants_are_additive(acl, who, permission):
     if allows(acl, who, "FULL_CONTROL"):
         assert allows(acl, who, permission)
     if allows(without_public(acl), who, permission):
@@ -78,7 +78,7 @@ def test_full_control_is_every_permission_and_more_grants_never_take_away(acl, w
 
 
 @given(st.text(max_size=60))
-def test_any_header_is_grants_or_refused(value):
+def test_arbitrary_grant_header_parses_or_is_refused(value):
     try:
         found = acl_from_headers(
             {"x-amz-grant-read": value}, owner="a", bucket_owner="a", directory=EVERYONE

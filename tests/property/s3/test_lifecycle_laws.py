@@ -1,4 +1,4 @@
-"""Laws of lifecycle decisions."""
+"""Properties of lifecycle decisions."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -72,7 +72,7 @@ def decide(rules, history):
 
 
 @given(RULES, histories())
-def test_a_disabled_rule_never_acts(rules, history):
+def test_disabled_rule_never_acts(rules, history):
     disabled = [replace(rule, is_enabled=False) for rule in rules]
     assert decide(disabled, history) == []
     assert not decide_upload(
@@ -100,7 +100,7 @@ def targets(found):
 
 
 @given(RULES, histories(), st.integers(0, 5))
-def test_adding_days_never_makes_anything_go_earlier(rules, history, days):
+def test_adding_days_never_expires_anything_earlier(rules, history, days):
     patient = [longer(rule, days) for rule in rules]
     assert targets(decide(patient, history)) <= targets(decide(rules, history))
     now, day_seconds = history[1:]
@@ -111,14 +111,14 @@ def test_adding_days_never_makes_anything_go_earlier(rules, history, days):
 
 
 @given(RULES, histories(), st.floats(0, 30))
-def test_what_must_go_now_must_go_later_too(rules, history, days):
+def test_expired_version_stays_expired_at_later_time(rules, history, days):
     versions, now, day_seconds = history
     later = (versions, now + timedelta(seconds=days * day_seconds), day_seconds)
     assert targets(decide(rules, history)) <= targets(decide(rules, later))
 
 
 @given(RULES, histories(), DAYS)
-def test_the_newest_replaced_versions_are_kept(rules, history, kept):
+def test_newest_noncurrent_versions_are_kept(rules, history, kept):
     keeping = [
         rule
         if rule.noncurrent_expiration is None
@@ -146,7 +146,7 @@ def test_locked_versions_are_never_deleted(rules, history):
 
 
 @given(RULES, histories())
-def test_every_act_fits_the_version_it_is_about_and_none_gets_two(rules, history):
+def test_each_version_gets_at_most_one_applicable_action(rules, history):
     by_id = {facts.version_id: facts for facts in history[0]}
     found = decide(rules, history)
     assert len({act.version_id for act in found}) == len(found)
@@ -160,7 +160,7 @@ def test_every_act_fits_the_version_it_is_about_and_none_gets_two(rules, history
 
 
 @given(RULES, histories(), st.integers(1, 5))
-def test_a_key_in_parts_is_decided_like_the_whole(rules, history, size):
+def test_batched_versions_get_same_actions_as_unbatched(rules, history, size):
     versions, now, day_seconds = history
     found, newer = [], 0
     for start in range(0, len(versions), size):

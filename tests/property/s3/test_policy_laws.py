@@ -1,4 +1,4 @@
-"""Laws of policies: what any set of documents and requests obeys."""
+"""Properties that hold for all policies and requests."""
 
 import json
 from functools import cache
@@ -73,13 +73,13 @@ def naive(pattern, text):
 @example("ab*ba", "aba")
 @example("a*?*a", "aa")
 @example("?*?", "a")
-def test_the_matcher_agrees_with_the_definition(pattern, text):
+def test_pattern_matcher_agrees_with_naive_implementation(pattern, text):
     compiled = compile_pattern(pattern, variables=True)
     assert compiled.matches(text, no_variables) is naive(pattern, text)
 
 
 @given(PATTERNS, PATTERNS, st.text("ab*?$", max_size=4), TEXTS)
-def test_a_variable_stands_for_its_value_taken_literally(before, after, value, text):
+def test_variable_value_is_matched_literally(before, after, value, text):
     compiled = compile_pattern(f"{before}${{v}}{after}", variables=True)
     literal = "".join(f"${{{c}}}" if c in "*?$" else c for c in value)
     expected = compile_pattern(f"{before}{literal}{after}", variables=True)
@@ -90,7 +90,7 @@ def test_a_variable_stands_for_its_value_taken_literally(before, after, value, t
 
 
 @given(PATTERNS)
-def test_a_text_without_wildcards_matches_itself_only(text):
+def test_pattern_without_wildcards_matches_only_itself(text):
     compiled = compile_pattern(text, variables=False, wildcards=False)
     assert compiled.is_fixed
     assert compiled.matches(text, no_variables)
@@ -98,14 +98,14 @@ def test_a_text_without_wildcards_matches_itself_only(text):
 
 
 @given(documents, asks)
-def test_an_explicit_deny_wins_whatever_else_stands_in_the_document(found, ask):
+def test_explicit_deny_always_wins(found, ask):
     parsed = policy(found)
     denies = [s for s in parsed.statements if not s.allows and s.applies(ask)]
     assert (parsed.decide(ask) == "deny") is bool(denies)
 
 
 @given(documents, asks, st.randoms(use_true_random=False))
-def test_the_order_of_statements_does_not_matter(found, ask, rng):
+def test_order_of_statements_does_not_matter(found, ask, rng):
     shuffled = list(found)
     rng.shuffle(shuffled)
     assert policy(found).decide(ask) == policy(shuffled).decide(ask)
@@ -118,7 +118,7 @@ def test_adding_statements_never_lifts_a_denial(found, more, ask):
 
 
 @given(documents, asks)
-def test_nothing_is_allowed_without_a_statement_that_allows(found, ask):
+def test_nothing_is_allowed_without_allow_statement(found, ask):
     parsed = policy(found)
     only_denies = Policy(tuple(s for s in parsed.statements if not s.allows))
     assert only_denies.decide(ask) != "allow"
@@ -138,7 +138,7 @@ broken = st.builds(
 
 
 @given(broken | st.binary(max_size=200) | st.text(max_size=200))
-def test_any_text_is_a_policy_or_refused(text):
+def test_arbitrary_text_parses_as_policy_or_is_refused(text):
     try:
         parsed = parse_bucket_policy(text, bucket="b")
     except S3Error as error:

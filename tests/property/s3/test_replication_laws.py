@@ -1,4 +1,4 @@
-"""Laws of replication documents: what is put comes back, and what is read can be put back."""
+"""Replication configurations round-trip: PUT then GET, and GET then PUT."""
 
 from dataclasses import replace
 
@@ -107,23 +107,23 @@ def put(documents, rules=(), words=None):
 
 
 @given(DOCUMENTS)
-def test_a_document_that_is_put_comes_back(documents):
-    """Finds a word that is not kept, or is kept in another form."""
+def test_replication_configuration_round_trips(documents):
+    """Catches an element that is dropped or stored in another form."""
     plan = put(read(documents))
     words = from_json(to_json(plan.documents))
     assert read(documents_of(plan.saves, words)) == tuple(documents)
 
 
 @given(st.lists(NATIVE, min_size=1, max_size=3, unique_by=lambda rule: rule.name))
-def test_rules_that_are_read_and_put_back_do_not_change(rules):
-    """Finds a rule that a document says less of and that is weakened by it."""
+def test_get_then_put_leaves_rules_unchanged(rules):
+    """Catches a rule that is weakened because XML cannot express all of it."""
     plan = put(read(documents_of(rules, {})), rules)
     assert (plan.saves, plan.removes) == ((), ())
 
 
 @given(DOCUMENTS, NATIVE, st.sets(st.sampled_from(OPTIONS)))
-def test_a_change_by_hand_is_read_and_can_be_put_back(documents, other, names):
-    """Finds old words that hide what a rule has become."""
+def test_manually_edited_rule_survives_get_then_put(documents, other, names):
+    """Catches stale stored elements that hide a change to the rule."""
     plan = put(documents)
     change = {name: getattr(other, name) for name in names}
     changed = [leading_on(replace(rule, **change)) for rule in plan.saves]

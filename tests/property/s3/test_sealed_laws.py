@@ -1,4 +1,4 @@
-"""Encrypted bodies: every range comes back, and nothing else is taken for them."""
+"""Encrypted bodies: every range decrypts, and tampering is detected."""
 
 import pytest
 from hypothesis import given, settings
@@ -35,13 +35,13 @@ def opened(stored, start, length, size_bytes, key=KEY):
 
 @settings(deadline=None)
 @given(SIZES)
-def test_the_stored_size_is_known_beforehand(size_bytes):
+def test_sealed_size_predicts_stored_size(size_bytes):
     assert len(stored_of(size_bytes)[1]) == encrypted_bodies.sealed_size(size_bytes)
 
 
 @settings(deadline=None)
 @given(SIZES.filter(bool), st.data())
-def test_every_range_comes_back(size_bytes, data):
+def test_every_range_decrypts_to_original_bytes(size_bytes, data):
     plain, stored = stored_of(size_bytes)
     start = data.draw(st.integers(0, size_bytes - 1))
     length = data.draw(st.integers(1, size_bytes - start))
@@ -50,7 +50,7 @@ def test_every_range_comes_back(size_bytes, data):
 
 @settings(deadline=None)
 @given(SIZES.filter(bool), st.data())
-def test_a_changed_bit_is_refused(size_bytes, data):
+def test_flipped_bit_is_detected(size_bytes, data):
     _, stored = stored_of(size_bytes)
     place = data.draw(st.integers(0, len(stored) - 1))
     broken = bytearray(stored)
@@ -60,7 +60,7 @@ def test_a_changed_bit_is_refused(size_bytes, data):
 
 
 @pytest.mark.parametrize("what", ["swapped", "dropped", "cut off", "longer", "another key"])
-def test_frames_cannot_be_moved_left_out_or_added(what):
+def test_reordered_missing_or_extra_frames_are_detected(what):
     size_bytes = 3 * FRAME + 5
     _, stored = stored_of(size_bytes)
     head, frames = stored[: encrypted_bodies.HEAD_BYTES], stored[encrypted_bodies.HEAD_BYTES :]
@@ -78,7 +78,7 @@ def test_frames_cannot_be_moved_left_out_or_added(what):
 
 @settings(deadline=None)
 @given(SIZES.filter(bool), st.data())
-def test_a_body_that_was_cut_off_is_refused(size_bytes, data):
+def test_truncated_body_is_detected(size_bytes, data):
     _, stored = stored_of(size_bytes)
     start = data.draw(st.integers(0, size_bytes - 1))
     length = data.draw(st.integers(1, size_bytes - start))
@@ -89,7 +89,7 @@ def test_a_body_that_was_cut_off_is_refused(size_bytes, data):
         opened(stored[: data.draw(places)], start, length, size_bytes)
 
 
-def test_no_more_than_two_frames_are_held():
+def test_at_most_two_frames_are_buffered():
     pulled = []
 
     def endless():

@@ -1,4 +1,4 @@
-"""Policies, lists and ownership decide together, as AWS documents it."""
+"""Policies, ACLs and ownership decide access together, as AWS documents it."""
 
 import json
 
@@ -44,23 +44,23 @@ def test_by_default_only_the_owner_is_allowed():
     assert allowed() == {OWNER}
 
 
-def test_a_user_of_the_owner_is_allowed_by_its_own_policy():
+def test_user_of_owning_account_is_allowed_by_user_policy():
     assert allowed(users=(user_policy("Deny", "s3:Put*"), user_policy())) == {OWNER, ANN}
 
 
-def test_a_user_of_the_owner_is_allowed_by_a_bucket_policy_that_names_it():
+def test_user_of_owning_account_is_allowed_by_bucket_policy_naming_it():
     ann = {"AWS": "arn:aws:iam::owner:user/ann"}
     assert allowed(bucket_policy=bucket_policy(Principal=ann)) == {OWNER, ANN}
     assert allowed(bucket_policy=bucket_policy(Principal={"AWS": "owner"})) == {OWNER}
 
 
-def test_a_public_bucket_policy_allows_all_but_users_their_account_allows_nothing():
+def test_public_policy_allows_all_but_foreign_users_without_own_policy():
     policy = bucket_policy()
     assert allowed(bucket_policy=policy) == {OWNER, ANN, OTHER, ANONYMOUS}
     assert allowed(bucket_policy=policy, users=(user_policy(),)) == set(EVERYONE)
 
 
-def test_another_account_needs_both_the_bucket_and_its_own_policies():
+def test_cross_account_user_needs_bucket_policy_and_user_policy():
     policy = bucket_policy(Principal={"AWS": "arn:aws:iam::other:root"})
     assert allowed(bucket_policy=policy) == {OWNER, OTHER}
     assert allowed(bucket_policy=policy, users=(user_policy(),)) == {OWNER, ANN, OTHER, BOB}
@@ -69,14 +69,14 @@ def test_another_account_needs_both_the_bucket_and_its_own_policies():
     assert allowed(bucket_policy=bob, users=(user_policy(),)) == {OWNER, ANN, BOB}
 
 
-def test_a_deny_anywhere_denies():
+def test_deny_in_any_policy_wins():
     denied = bucket_policy(Effect="Deny", Principal={"AWS": "other"})
     own = (user_policy(), user_policy("Deny", "s3:GetObject"))
     assert allowed(bucket_policy=denied, object_acl=READ_ALL) == {OWNER, ANONYMOUS}
     assert allowed(users=own, bucket_policy=bucket_policy()) == {OWNER, OTHER, ANONYMOUS}
 
 
-def test_the_owner_is_never_locked_out_of_the_policy_itself():
+def test_owner_can_always_manage_bucket_policy():
     denied = bucket_policy(Effect="Deny")
     assert allowed(bucket_policy=denied) == set()
     for action in ("s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"):
@@ -84,7 +84,7 @@ def test_the_owner_is_never_locked_out_of_the_policy_itself():
         assert found == {OWNER}
 
 
-def test_a_bucket_policy_knows_whose_bucket_it_is():
+def test_bucket_policy_is_evaluated_with_bucket_owner_account():
     condition = {"StringEquals": {"aws:ResourceAccount": "owner"}}
     policy = bucket_policy(Condition=condition, Principal={"AWS": "other"})
     assert allowed(bucket_policy=policy) == {OWNER, OTHER}
@@ -93,7 +93,7 @@ def test_a_bucket_policy_knows_whose_bucket_it_is():
 
 
 @pytest.mark.parametrize(("action", "permission"), sorted(BUCKET_PERMISSIONS.items()))
-def test_a_list_of_a_bucket_grants_other_accounts(action, permission):
+def test_bucket_acl_grants_access_to_other_accounts(action, permission):
     def granted(right):
         return Acl("owner", (Grant("other", right),))
 
@@ -107,7 +107,7 @@ def test_a_list_of_a_bucket_grants_other_accounts(action, permission):
 
 
 @pytest.mark.parametrize(("action", "permission"), sorted(OBJECT_PERMISSIONS.items()))
-def test_a_list_of_an_object_grants_other_accounts(action, permission):
+def test_object_acl_grants_access_to_other_accounts(action, permission):
     acl = Acl("owner", (Grant("other", permission),))
     assert allowed(action=action, object_acl=acl) == {OWNER, OTHER}
     assert allowed(action=action, bucket_acl=acl) == {OWNER}
@@ -116,13 +116,13 @@ def test_a_list_of_an_object_grants_other_accounts(action, permission):
 
 
 @pytest.mark.parametrize("action", ["s3:DeleteBucket", "s3:PutObjectTagging", "s3:PutBucketPolicy"])
-def test_what_has_no_permission_in_lists_is_not_granted_by_them(action):
+def test_acl_does_not_grant_actions_without_acl_permission(action):
     acl = Acl("owner", (Grant("other", "FULL_CONTROL"),))
     assert allowed(action=action, bucket_acl=acl, object_acl=acl) == {OWNER}
 
 
 @pytest.mark.parametrize("action", ["s3:PutObject", "s3:DeleteObject"])
-def test_a_list_without_grants_lets_nobody_write_until_the_owner_sets_another(action):
+def test_empty_acl_denies_writes_but_owner_can_replace_it(action):
     emptied = Acl("owner")
     write = {"action": action, "bucket_acl": emptied}
     assert allowed(users=(user_policy(),), **write) == set()
@@ -132,13 +132,13 @@ def test_a_list_without_grants_lets_nobody_write_until_the_owner_sets_another(ac
         assert allowed(action=other, bucket_acl=emptied) == {OWNER}
 
 
-def test_groups_in_lists():
+def test_acl_group_grants_allow_group_members():
     assert allowed(object_acl=READ_ALL) == {OWNER, OTHER, ANONYMOUS}
     signed = Acl("owner", (Grant(AUTHENTICATED_USERS, "READ"),))
     assert allowed(object_acl=signed) == {OWNER, OTHER}
 
 
-def test_lists_do_not_count_where_the_bucket_owner_is_enforced():
+def test_acls_are_ignored_with_bucket_owner_enforced():
     own = {"object_acl": READ_ALL, "bucket_acl": READ_ALL, "ownership": "BucketOwnerEnforced"}
     assert allowed(**own) == {OWNER}
     assert allowed(**own, action="s3:ListBucket") == {OWNER}
@@ -146,7 +146,7 @@ def test_lists_do_not_count_where_the_bucket_owner_is_enforced():
     assert allowed(**written_by_other) == {OWNER}
 
 
-def test_public_grants_can_be_ignored():
+def test_ignore_public_acls_disables_only_public_grants():
     block = PublicAccessBlock(ignore_public_acls=True)
     acl = Acl("owner", (Grant(ALL_USERS, "READ"), Grant(AUTHENTICATED_USERS, "READ")))
     assert allowed(object_acl=acl, public_access_block=block) == {OWNER}
@@ -154,7 +154,7 @@ def test_public_grants_can_be_ignored():
     assert allowed(object_acl=named, public_access_block=block) == {OWNER, OTHER}
 
 
-def test_a_public_bucket_can_be_restricted_to_its_account():
+def test_restrict_public_buckets_limits_public_policy_to_owning_account():
     block = PublicAccessBlock(restrict_public_buckets=True)
     policy = bucket_policy()
     assert allowed(bucket_policy=policy, public_access_block=block) == {OWNER, ANN}
@@ -170,7 +170,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("ownership", ["ObjectWriter", "BucketOwnerPreferred"])
-def test_an_object_of_another_account_follows_its_own_list(ownership):
+def test_object_owned_by_other_account_uses_its_own_acl(ownership):
     own = FOREIGN | {"ownership": ownership}
     for action in ("s3:GetObject", "s3:GetObjectAcl", "s3:PutObjectAcl", "s3:GetObjectTagging"):
         assert allowed(**own, action=action) == {OTHER, BOB}
@@ -181,21 +181,21 @@ def test_an_object_of_another_account_follows_its_own_list(ownership):
     assert allowed(**(own | {"object_acl": public})) == set(EVERYONE)
 
 
-def test_the_owner_of_the_bucket_may_delete_and_deny_what_others_wrote():
+def test_bucket_owner_can_delete_and_deny_objects_of_other_accounts():
     assert allowed(**FOREIGN, action="s3:DeleteObject") == {OWNER, ANN}
     assert allowed(**FOREIGN, action="s3:PutObject") == {OWNER, ANN}
     denied = bucket_policy(Effect="Deny", Principal={"AWS": "other"})
     assert allowed(**FOREIGN, bucket_policy=denied) == set()
 
 
-def test_who_began_an_upload_may_list_and_abort_it():
+def test_upload_initiator_can_list_parts_and_abort():
     for action in ("s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"):
         assert allowed(action=action, object_owner="other") == {OWNER, OTHER}
         assert allowed(action=action) == {OWNER}
         assert allowed(action=action, object_owner="") == {OWNER}
 
 
-def test_without_a_bucket_accounts_and_allowed_users_list_and_create():
+def test_accounts_and_permitted_users_can_list_and_create_buckets():
     service = {"bucket_owner": "", "object_owner": ""}
     for action in ("s3:ListAllMyBuckets", "s3:CreateBucket"):
         assert allowed(action=action, **service) == {OWNER, OTHER}
@@ -222,12 +222,12 @@ def test_without_a_bucket_accounts_and_allowed_users_list_and_create():
         ("HeadBucket", "s3:ListBucket", "s3:ListBucket"),
     ],
 )
-def test_an_operation_needs_its_action(operation, action, of_version):
+def test_operation_maps_to_required_action(operation, action, of_version):
     assert actions_of(operation, has_version=False) == (action,)
     assert actions_of(operation, has_version=True) == (of_version,)
 
 
-def test_attributes_need_the_right_to_read_as_well():
+def test_get_object_attributes_also_requires_get_object():
     assert actions_of("GetObjectAttributes", has_version=False) == (
         "s3:GetObjectAttributes",
         "s3:GetObject",

@@ -1,4 +1,4 @@
-"""Access control lists, as headers and documents say them, and what they allow."""
+"""ACLs: parsing from headers and XML, and the access that they grant."""
 
 import pytest
 
@@ -61,22 +61,22 @@ def body(*grants, owner="<Owner><ID>alice</ID></Owner>"):
         ("aws-exec-read", []),
     ],
 )
-def test_a_canned_list_grants_the_owner_everything_and_others_what_it_says(name, more):
+def test_canned_acl_expands_to_owner_and_listed_grants(name, more):
     assert canned_acl(name, owner="alice", bucket_owner="bob") == Acl("alice", (OWN, *more))
     assert from_headers({"x-amz-acl": name}) == Acl("alice", (OWN, *more))
 
 
-def test_the_owner_of_the_bucket_is_not_granted_twice():
+def test_bucket_owner_gets_no_duplicate_grant():
     for name in ("bucket-owner-read", "bucket-owner-full-control"):
         assert canned_acl(name, owner="alice", bucket_owner="alice").grants == (OWN,)
 
 
-def test_an_unknown_canned_list_is_refused():
+def test_unknown_canned_acl_is_refused():
     assert code_of(from_headers, {"x-amz-acl": "public"}) == "InvalidArgument"
     assert code_of(from_headers, {"x-amz-acl": ""}) == "InvalidArgument"
 
 
-def test_headers_without_grants_say_nothing():
+def test_request_without_acl_headers_has_no_acl():
     assert from_headers({"x-amz-date": "20240101T000000Z"}) is None
 
 
@@ -112,11 +112,11 @@ def test_grants_are_read_from_headers():
         ({"x-amz-grant-read": "id=bob," * 9000}, "InvalidArgument"),
     ],
 )
-def test_wrong_headers_are_refused(headers, code):
+def test_invalid_acl_headers_are_refused(headers, code):
     assert code_of(from_headers, headers) == code
 
 
-def test_a_document_is_read():
+def test_acl_xml_is_parsed():
     found = parse_acl(
         body(
             (grantee("CanonicalUser", "ID", "alice"), "FULL_CONTROL"),
@@ -128,7 +128,7 @@ def test_a_document_is_read():
     assert found == Acl("alice", (OWN, Grant(LOG_DELIVERY, "WRITE"), Grant("bob", "READ_ACP")))
 
 
-def test_a_document_may_grant_nothing():
+def test_acl_xml_may_have_no_grants():
     assert parse_acl(body(), DIRECTORY) == Acl("alice")
 
 
@@ -160,11 +160,11 @@ ALICE_XML = grantee("CanonicalUser", "ID", "alice")
         ),
     ],
 )
-def test_a_wrong_document_is_refused(document, code):
+def test_invalid_acl_xml_is_refused(document, code):
     assert code_of(parse_acl, document, DIRECTORY) == code
 
 
-def test_a_document_names_types_and_display_names():
+def test_acl_xml_includes_grantee_types_and_display_names():
     acl = Acl("alice", (OWN, Grant(ALL_USERS, "READ")))
     written = acl_xml(acl, {"alice": "A & Co"}.__getitem__)
     root = parse(written)
@@ -174,7 +174,7 @@ def test_a_document_names_types_and_display_names():
     assert f'xsi:type="Group"><URI>{ALL_USERS}</URI>'.encode() in written
 
 
-def test_grants_reach_those_they_name():
+def test_grants_apply_only_to_their_grantees():
     acl = Acl("alice", (OWN, Grant("bob", "READ_ACP")))
     assert allows(acl, ALICE, "WRITE")
     assert allows(acl, Principal("alice", "u1", "ann"), "WRITE")
@@ -183,7 +183,7 @@ def test_grants_reach_those_they_name():
     assert not allows(acl, ANONYMOUS, "READ")
 
 
-def test_groups_mean_everybody_and_everybody_who_signs():
+def test_public_groups_match_all_users_or_authenticated_users():
     everybody = Acl("alice", (Grant(ALL_USERS, "READ"),))
     signed = Acl("alice", (Grant(AUTHENTICATED_USERS, "READ"),))
     logs = Acl("alice", (Grant(LOG_DELIVERY, "READ"),))
@@ -200,7 +200,7 @@ def test_groups_mean_everybody_and_everybody_who_signs():
     [{}, [], {"owner": "a", "grants": 1}, {"owner": "a", "grants": [["a"]]},
      {"owner": "a", "grants": [["a", "ALL"]]}],
 )  # fmt: skip
-def test_json_that_is_no_list_is_refused(found):
+def test_invalid_acl_json_is_refused(found):
     with pytest.raises(ValueError, match="not an access control list"):
         from_json(found)
     assert from_json(to_json(Acl("a", (Grant("a", "READ"),)))) == Acl("a", (Grant("a", "READ"),))

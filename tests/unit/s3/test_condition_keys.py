@@ -34,12 +34,12 @@ def table_rows():
         yield f"| {', '.join(sorted(map(shown, keys)))} | {text} |"
 
 
-def test_the_manual_lists_exactly_the_keys_of_the_table():
+def test_manual_lists_exactly_the_supported_condition_keys():
     rows = [line for line in PAGE.read_text().splitlines() if line.startswith("| `")]
     assert rows == list(table_rows())
 
 
-def test_each_key_is_listed_once_and_found_in_any_case():
+def test_condition_keys_are_unique_and_case_insensitive():
     for key in KEYS:
         assert condition_keys.find(key.name.upper() + "a/b" * key.is_family) is key
 
@@ -47,17 +47,17 @@ def test_each_key_is_listed_once_and_found_in_any_case():
 @pytest.mark.parametrize(
     "name", ["", "s3:prefixes", "s3:prefix/a", "s3:ExistingObjectTag/", "jwt:"]
 )
-def test_an_unknown_key_is_not_found_and_has_no_value(name):
+def test_unknown_key_is_not_found_and_has_no_value(name):
     assert condition_keys.find(name) is None
     assert values(name) == ()
 
 
-def test_keys_that_other_modules_name_are_in_the_table():
+def test_condition_keys_used_by_other_modules_are_defined():
     names = {*RESTRICTING_KEYS, *identity_context(Principal("a", "b", "b"))}
     assert [name for name in names if condition_keys.find(name) is None] == []
 
 
-def test_a_bare_anonymous_read_has_only_the_keys_of_every_request():
+def test_plain_anonymous_read_has_only_global_condition_keys():
     present = {key.name for key in KEYS if values(key.name + "a" * key.is_family, "GetObject")}
     assert present == {
         "aws:CurrentTime", "aws:EpochTime", "aws:PrincipalType", "aws:SecureTransport", "aws:userid"
@@ -78,12 +78,12 @@ def test_remaining_retention_days_are_rounded_up(until, days):
     assert values("s3:object-lock-remaining-retention-days", headers=headers) == days
 
 
-def test_tags_that_differ_only_in_case_all_count():
+def test_tags_differing_only_in_case_yield_all_values():
     headers = {"x-amz-tagging": "public=yes&Public=no"}
     assert values("s3:RequestObjectTag/public", headers=headers) == ("yes", "no")
 
 
-def test_a_copy_has_request_tags_only_if_it_replaces_the_tags():
+def test_copy_has_request_tags_only_if_it_replaces_the_tags():
     headers = {"x-amz-tagging": "a=1"}
     assert values("s3:RequestObjectTagKeys", "CopyObject", headers=headers) == ()
     headers["x-amz-tagging-directive"] = "replace"

@@ -53,7 +53,7 @@ def is_range_sent(value):
         "Sun, 06 Nov 1994 10:49:37 +0200",
     ],
 )
-def test_all_forms_of_a_date_are_read(text):
+def test_all_http_date_formats_are_parsed(text):
     assert parse_http_date(text, near=WRITTEN) == datetime(1994, 11, 6, 8, 49, 37, tzinfo=UTC)
 
 
@@ -61,7 +61,7 @@ def test_all_forms_of_a_date_are_read(text):
     ("near", "digits", "year"),
     [(2026, 76, 2076), (2026, 77, 1977), (2099, 1, 2101), (2100, 99, 2099)],
 )
-def test_two_digits_mean_no_year_far_ahead(near, digits, year):
+def test_two_digit_year_is_never_far_in_future(near, digits, year):
     date = parse_http_date(
         f"Sunday, 06-Nov-{digits:02} 08:49:37 GMT", near=datetime(near, 1, 1, tzinfo=UTC)
     )
@@ -69,13 +69,13 @@ def test_two_digits_mean_no_year_far_ahead(near, digits, year):
 
 
 @pytest.mark.parametrize("text", NO_DATES)
-def test_a_date_that_is_none_is_ignored(text):
+def test_invalid_date_is_ignored(text):
     assert parse_http_date(text, near=WRITTEN) is None
     assert read(if_modified_since=text) == read(if_unmodified_since=text) == 200
 
 
 @given(st.text(st.characters(codec="latin-1")))
-def test_no_text_is_a_date_by_accident(text):
+def test_arbitrary_text_parses_to_utc_date_or_none(text):
     date = parse_http_date(text, near=WRITTEN)
     assert date is None or date.tzinfo is UTC
 
@@ -108,17 +108,17 @@ def test_no_text_is_a_date_by_accident(text):
         ({"if_none_match": "*"}, 304),
     ],
 )
-def test_conditions_of_a_read(headers, status):
+def test_conditional_read_returns_expected_status(headers, status):
     assert read(**headers) == status
 
 
 @pytest.mark.parametrize("value", ['"abc"', SAME, "Fri Jan  2 03:04:05 2026"])
-def test_a_range_of_what_the_client_knows_is_sent(value):
+def test_matching_if_range_serves_range(value):
     assert is_range_sent(value)
 
 
 @pytest.mark.parametrize("value", ['"old"', 'W/"abc"', EARLIER, LATER, "nonsense", "", "*"])
-def test_a_range_of_something_else_is_not_sent(value):
+def test_mismatching_if_range_ignores_range(value):
     assert not is_range_sent(value)
 
 
@@ -140,7 +140,7 @@ def test_a_range_of_something_else_is_not_sent(value):
         ("bytes=-5", 0, None),
     ],
 )
-def test_odd_ranges(header, size_bytes, span):
+def test_unusual_range_headers_are_parsed_or_ignored(header, size_bytes, span):
     assert ranges.parse_range(header, size_bytes) == span
 
 
@@ -148,14 +148,14 @@ def test_odd_ranges(header, size_bytes, span):
     ("header", "size_bytes"),
     [("bytes=10-", 10), ("bytes=99999999999999999999-", 10), ("bytes=-0", 10), ("bytes=0-", 0)],
 )
-def test_a_range_that_is_not_there_is_told_the_size(header, size_bytes):
+def test_unsatisfiable_range_error_includes_object_size(header, size_bytes):
     with pytest.raises(S3Error) as caught:
         ranges.parse_range(header, size_bytes)
     assert caught.value.code == "InvalidRange"
     assert caught.value.headers == {"Content-Range": f"bytes */{size_bytes}"}
 
 
-def test_a_delete_reads_both_kinds_of_dates():
+def test_conditional_delete_accepts_http_and_iso_dates():
     for text in (SAME, "Fri Jan  2 03:04:05 2026", "2026-01-02T03:04:05Z", "2026-01-02T03:04:05"):
         wanted = conditions.DeleteConditions(last_modified=text)
         conditions.check_delete(wanted, etag="abc", last_modified=WRITTEN, size_bytes=0)
@@ -164,7 +164,7 @@ def test_a_delete_reads_both_kinds_of_dates():
         conditions.check_delete(wanted, etag="abc", last_modified=late, size_bytes=0)
 
 
-def test_a_failed_condition_is_named_in_the_error():
+def test_failed_condition_is_named_in_the_error():
     with pytest.raises(S3Error) as caught:
         conditions.check_write({"if-none-match": "*"}, current_etag="abc")
     assert caught.value.message == "The condition If-None-Match does not hold."

@@ -38,12 +38,12 @@ def refused(code):
         ("bytes=-", 10, None),
     ],
 )
-def test_ranges(header, size_bytes, span):
+def test_range_header_is_parsed(header, size_bytes, span):
     assert ranges.parse_range(header, size_bytes) == span
 
 
 @pytest.mark.parametrize("header", ["bytes=10-", "bytes=10-20", "bytes=-0"])
-def test_a_range_behind_the_end_is_refused(header):
+def test_range_past_end_is_refused(header):
     with refused("InvalidRange"):
         ranges.parse_range(header, 10)
 
@@ -53,7 +53,7 @@ def read(**headers):
     return conditions.check_read(given_headers, etag="abc", last_modified=NOW)
 
 
-def test_read_conditions():
+def test_read_preconditions_are_evaluated():
     assert read(if_match='"abc"')
     assert read(if_match="*")
     assert not read(if_none_match='"abc"')
@@ -67,11 +67,11 @@ def test_read_conditions():
         read(if_unmodified_since="Fri, 02 Jan 2026 03:04:04 GMT")
 
 
-def test_if_match_counts_before_if_unmodified_since():
+def test_if_match_takes_precedence_over_if_unmodified_since():
     assert read(if_match='"abc"', if_unmodified_since="Thu, 01 Jan 2026 00:00:00 GMT")
 
 
-def test_write_conditions():
+def test_write_preconditions_are_evaluated():
     conditions.check_write({"if-none-match": "*"}, current_etag=None)
     conditions.check_write({"if-match": '"abc"'}, current_etag="abc")
     with refused("PreconditionFailed"):
@@ -83,19 +83,19 @@ def test_write_conditions():
 
 
 @pytest.mark.parametrize("name", ["abc", "a.b-c", "0ab", "a" * 63])
-def test_good_bucket_names(name):
+def test_valid_bucket_names_are_accepted(name):
     names.check_bucket_name(name)
 
 
 @pytest.mark.parametrize(
     "name", ["ab", "a" * 64, "Abc", "a_b", "-ab", "ab-", "a..b", "1.2.3.4", "admin", "api", "é" * 4]
 )
-def test_bad_bucket_names(name):
+def test_invalid_bucket_names_are_refused(name):
     with refused("InvalidBucketName"):
         names.check_bucket_name(name)
 
 
-def test_keys_are_limited_in_bytes():
+def test_key_length_limit_counts_bytes():
     names.check_key("é" * 512)
     with refused("KeyTooLongError"):
         names.check_key("é" * 513)
@@ -115,19 +115,19 @@ def test_keys_are_limited_in_bytes():
         ("GET", "b", "k", {"X-Amz-Signature": "s", "response-content-type": "t"}, "GetObject"),
     ],
 )
-def test_routes(method, bucket, key, query, operation):
+def test_request_is_routed_to_operation(method, bucket, key, query, operation):
     assert (
         routes.operation_of(method, routes.Target(bucket, key), query, is_copy=False) == operation
     )
 
 
-def test_a_copy_is_a_put_with_a_source():
+def test_put_with_copy_source_routes_to_copy_object():
     target = routes.Target("b", "k")
     assert routes.operation_of("PUT", target, {}, is_copy=True) == "CopyObject"
 
 
 @pytest.mark.parametrize("sub_resource", ["torrent", "analytics", "inventory", "metrics", "select"])
-def test_what_is_not_built_says_so(sub_resource):
+def test_unsupported_subresource_returns_not_implemented(sub_resource):
     with refused("NotImplemented"):
         routes.operation_of("GET", routes.Target("b"), {sub_resource: ""}, is_copy=False)
 
@@ -135,7 +135,7 @@ def test_what_is_not_built_says_so(sub_resource):
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
 @pytest.mark.parametrize("key", ["", "k"])
 @pytest.mark.parametrize("sub_resource", ["annotation", "renameObject", "metadataTable", "newest"])
-def test_an_unknown_sub_resource_never_reaches_the_plain_operation(method, key, sub_resource):
+def test_unknown_subresource_does_not_fall_back_to_plain_operation(method, key, sub_resource):
     with refused("NotImplemented"):
         routes.operation_of(method, routes.Target("b", key), {sub_resource: ""}, is_copy=False)
 
@@ -143,7 +143,7 @@ def test_an_unknown_sub_resource_never_reaches_the_plain_operation(method, key, 
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
 @pytest.mark.parametrize("key", ["", "k"])
 @pytest.mark.parametrize("name", ["position", "annotationName", "uploadid", "VersionID"])
-def test_a_write_with_a_parameter_of_another_operation_is_refused(method, key, name):
+def test_write_with_a_parameter_of_another_operation_is_refused(method, key, name):
     with refused("NotImplemented"):
         routes.operation_of(method, routes.Target("b", key), {name: "6"}, is_copy=False)
 
@@ -157,7 +157,7 @@ def test_a_write_with_a_parameter_of_another_operation_is_refused(method, key, n
         ("PUT", {"x-id": "CopyObject"}),
     ],
 )
-def test_a_write_that_may_mean_something_else_does_not_touch_the_object(method, query):
+def test_write_with_ambiguous_query_is_refused(method, query):
     with refused("NotImplemented"):
         routes.operation_of(method, routes.Target("b", "k"), query, is_copy=False)
 
@@ -170,12 +170,12 @@ def test_a_write_that_may_mean_something_else_does_not_touch_the_object(method, 
         ("POST", "k", {"uploads": "", "versionId": "v"}),
     ],
 )
-def test_a_write_that_knows_no_versions_takes_no_version_id(method, key, query):
+def test_version_id_is_refused_on_writes_that_do_not_support_it(method, key, query):
     with refused("InvalidArgument"):
         routes.operation_of(method, routes.Target("b", key), query, is_copy=False)
 
 
-def test_an_operation_that_is_named_and_not_known_is_refused():
+def test_unknown_x_id_operation_is_refused():
     with refused("NotImplemented"):
         query = {"x-id": "ListDirectoryBuckets"}
         routes.operation_of("GET", routes.Target(), query, is_copy=False)
@@ -215,11 +215,11 @@ def test_harmless_parameters_are_ignored(method, query, is_signed):
         ("/b", "s3.example.com", routes.Target("b", "")),
     ],
 )
-def test_targets(path, host, target):
+def test_bucket_and_key_are_parsed_from_host_and_path(path, host, target):
     assert routes.target_of(path, host, "s3.example.com") == target
 
 
-def test_a_path_that_is_not_utf8_is_refused():
+def test_path_that_is_not_utf8_is_refused():
     with refused("InvalidArgument"):
         routes.target_of("/b/%FF", "h", "")
 
@@ -238,13 +238,13 @@ def test_a_path_that_is_not_utf8_is_refused():
         b"<Delete>" + b"<Object><Key>k</Key></Object>" * 1001 + b"</Delete>",
     ],
 )
-def test_bad_documents_are_refused(body):
+def test_malformed_delete_xml_is_refused(body):
     with refused("MalformedXML"):
         xml.parse_delete(body)
 
 
 @given(st.binary(max_size=300))
-def test_no_document_crashes_the_parser(body):
+def test_arbitrary_input_never_crashes_xml_parser(body):
     try:
         xml.parse_complete(body)
     except S3Error as error:
@@ -252,14 +252,14 @@ def test_no_document_crashes_the_parser(body):
 
 
 @given(st.text(max_size=40))
-def test_every_key_survives_an_answer(key):
+def test_printable_keys_round_trip_through_response_xml(key):
     answer = xml.document("R", xml.tag("Key", key))
     kept = xml.parse(answer).findtext("Key")
     if key.isprintable():
         assert kept == key
 
 
-def test_tags_are_checked():
+def test_duplicate_empty_or_excess_tags_are_refused():
     with refused("InvalidTag"):
         xml.check_tags([("a", "1"), ("a", "2")], tags_max=10)
     with refused("InvalidTag"):
@@ -268,7 +268,7 @@ def test_tags_are_checked():
         xml.check_tags([(str(n), "") for n in range(11)], tags_max=10)
 
 
-def test_an_error_escapes_what_it_quotes():
+def test_error_xml_escapes_its_values():
     error = S3Error("AccessDenied", "<b>", details={"Region": "<r>"})
     body = error_xml(error, resource="/a&b", request_id="1", host_id="2")
     assert b"<Region>&lt;r&gt;</Region>" in body
@@ -298,7 +298,7 @@ def unsigned(payload, size, trailers=b""):
 
 
 @given(st.binary(max_size=400), st.integers(1, 50), st.integers(1, 60))
-def test_any_chunking_and_any_reads_give_the_payload(payload, size, step):
+def test_payload_is_independent_of_chunk_and_read_sizes(payload, size, step):
     data = unsigned(payload, size, b"x-amz-checksum-crc32:AAAA\r\n")
     body = chunked_bodies.ChunkedBody(reader(data, step), decoded_bytes=len(payload), signer=None)
     assert b"".join(body) == payload
@@ -306,7 +306,7 @@ def test_any_chunking_and_any_reads_give_the_payload(payload, size, step):
 
 
 @given(st.binary(min_size=1, max_size=200), st.data())
-def test_a_cut_or_overlong_body_is_refused(payload, data):
+def test_truncated_or_overlong_body_is_refused(payload, data):
     whole = unsigned(payload, 16)
     cut = whole[: data.draw(st.integers(0, len(whole) - 6))]
     with refused("IncompleteBody"):
@@ -322,7 +322,7 @@ def test_a_cut_or_overlong_body_is_refused(payload, data):
 @pytest.mark.parametrize(
     "line", [b"x-a:1\r\n", b"x-amz-trailer-signature:x\r\n", b"x-\xff:\xff\r\n"]
 )
-def test_trailers_are_bounded_however_they_are_named(line):
+def test_trailer_count_is_limited_regardless_of_names(line):
     body = chunked_bodies.ChunkedBody(
         reader(b"0\r\n" + line * 17, 64), decoded_bytes=0, signer=None
     )
@@ -330,7 +330,7 @@ def test_trailers_are_bounded_however_they_are_named(line):
         list(body)
 
 
-def test_a_chunk_may_be_larger_than_4_gib():
+def test_chunk_may_be_larger_than_4_gib():
     # Some clients send an object as one chunk. No byte is copied here, and none is hashed.
     piece = bytes(2**24)
     size_bytes = 2**32 + 2**24
@@ -344,13 +344,13 @@ def test_a_chunk_may_be_larger_than_4_gib():
 
 
 @pytest.mark.parametrize("head", [b"f" * 16, b"f" * 17, b"-1", b"0x5", b""])
-def test_the_size_of_a_chunk_is_bounded(head):
+def test_invalid_chunk_size_is_refused(head):
     data = head + b"\r\nhello\r\n0\r\n\r\n"
     with pytest.raises(S3Error):
         list(chunked_bodies.ChunkedBody(reader(data, 100), decoded_bytes=5, signer=None))
 
 
-def test_tiny_chunks_are_not_copied_for_each_other():
+def test_tiny_chunks_do_not_cause_quadratic_copying():
     data = unsigned(b"x" * 200_000, 1)
     begun = time.process_time()
     assert len(
@@ -389,7 +389,7 @@ def test_signed_chunks_are_verified():
     assert b"".join(body) == b"hello world"
 
 
-def test_a_changed_chunk_is_refused():
+def test_tampered_chunk_is_refused():
     key, scope = signature_v4.signing_key("secret", "20260101/r/s3/aws4_request"), "scope"
     data, signer = signed_body(b"hello world", key, scope, "seed")
     changed = data.replace(b"hello", b"hullo")
@@ -411,7 +411,7 @@ def claim(**changes):
     return signature_v4.Claim(**(fields | changes))
 
 
-def test_a_request_is_good_for_fifteen_minutes():
+def test_clock_skew_is_limited_to_fifteen_minutes():
     signature_v4.check_time(claim(), NOW.timestamp() + 899)
     with refused("RequestTimeTooSkewed"):
         signature_v4.check_time(claim(), NOW.timestamp() + 901)
@@ -419,7 +419,7 @@ def test_a_request_is_good_for_fifteen_minutes():
         signature_v4.check_time(claim(), NOW.timestamp() - 901)
 
 
-def test_a_presigned_url_is_good_until_it_expires():
+def test_presigned_url_is_valid_until_it_expires():
     signature_v4.check_time(claim(expires_seconds=60), NOW.timestamp() + 59)
     with refused("AccessDenied"):
         signature_v4.check_time(claim(expires_seconds=60), NOW.timestamp() + 61)
@@ -436,7 +436,7 @@ def test_a_presigned_url_is_good_until_it_expires():
         + "0" * 64,
     ],
 )
-def test_malformed_authorisations_are_refused(header):
+def test_malformed_authorization_header_is_refused(header):
     with refused("AuthorizationHeaderMalformed"):
         signature_v4.claim_from_headers({"authorization": header, "x-amz-date": "20260102T030405Z"})
 
@@ -458,7 +458,7 @@ def test_malformed_authorisations_are_refused(header):
         ("xxhash128", "MxGUd+3l3NXpcWQnaB1YYA=="),
     ],
 )
-def test_checksums_have_their_check_values(algorithm, value):
+def test_checksums_match_reference_values(algorithm, value):
     hasher = checksums.Digests([algorithm])
     hasher.update(b"1234")
     hasher.update(b"56789")

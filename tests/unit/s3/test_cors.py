@@ -32,7 +32,7 @@ def rule_with(extra):
     return document(RULE.replace("</CORSRule>", extra + "</CORSRule>"))
 
 
-def test_a_document_is_read():
+def test_cors_xml_is_parsed():
     body = document(
         "<CORSRule><ID>one</ID><AllowedOrigin>*</AllowedOrigin><AllowedOrigin>x</AllowedOrigin>"
         "<AllowedMethod>GET</AllowedMethod><AllowedMethod>PUT</AllowedMethod>"
@@ -74,12 +74,12 @@ def test_a_document_is_read():
         (document(f"<!--{'c' * 65536}-->{RULE}"), "EntityTooLarge"),
     ],
 )
-def test_a_document_that_is_not_allowed_is_refused(body, code):
+def test_invalid_cors_xml_is_refused(body, code):
     with refused(code):
         cors_rules.parse_cors(body)
 
 
-def test_the_largest_documents_are_accepted():
+def test_hundred_rules_and_empty_origin_are_accepted():
     assert len(cors_rules.parse_cors(document(RULE * 100))) == 100
     empty = document("<CORSRule><AllowedOrigin/><AllowedMethod>PUT</AllowedMethod></CORSRule>")
     assert cors_rules.parse_cors(empty)[0].origins == ("",)
@@ -102,7 +102,7 @@ RULES = st.lists(
 
 
 @given(RULES)
-def test_rules_survive_their_xml_and_their_json(rules):
+def test_cors_rules_round_trip_through_xml_and_json(rules):
     assert cors_rules.parse_cors(cors_rules.cors_xml(rules)) == rules
     assert cors_rules.from_json(cors_rules.to_json(rules)) == rules
 
@@ -134,14 +134,14 @@ def ask(rules, origin, method="GET", headers=()):
         ("https://*.a.example", "http://b.a.example", False),
     ],
 )
-def test_an_origin_is_compared_with_at_most_one_wildcard(pattern, origin, is_allowed):
+def test_origin_pattern_supports_one_wildcard(pattern, origin, is_allowed):
     answer = ask([rule(pattern)], origin)
     assert (answer is not None) == is_allowed
     if answer is not None:
         assert answer["Access-Control-Allow-Origin"] == origin
 
 
-def test_only_the_bare_star_is_answered_with_a_star():
+def test_allow_origin_is_wildcard_only_for_bare_wildcard_rule():
     everyone = ask([rule("*")], "https://a.example")
     assert everyone["Access-Control-Allow-Origin"] == "*"
     assert "Access-Control-Allow-Credentials" not in everyone
@@ -150,7 +150,7 @@ def test_only_the_bare_star_is_answered_with_a_star():
     assert named["Access-Control-Allow-Credentials"] == "true"
 
 
-def test_every_header_that_is_asked_for_must_be_allowed():
+def test_every_requested_header_must_be_allowed():
     rules = [rule("*", headers=("x-AMZ-*", "Content-Type"))]
     answer = ask(rules, "o", headers=("X-Amz-Date", " content-TYPE"))
     assert answer["Access-Control-Allow-Headers"] == "x-amz-date, content-type"
@@ -159,7 +159,7 @@ def test_every_header_that_is_asked_for_must_be_allowed():
     assert ask([rule("*", headers=("*",))], "o", headers=("x-other",)) is not None
 
 
-def test_the_first_rule_that_allows_all_of_it_answers():
+def test_first_fully_matching_cors_rule_applies():
     rules = [
         rule("*", methods=("PUT",), max_age_seconds=1),
         rule("b", max_age_seconds=2),

@@ -1,4 +1,4 @@
-"""What requests say about encryption, and what is made of it."""
+"""Parsing and validation of encryption headers, and the keys derived from them."""
 
 import base64
 import contextlib
@@ -48,37 +48,37 @@ def begun(headers):
         ({"key_md5": base64.b64encode(bytes(16)).decode()}, "did not match the hash"),
     ],
 )
-def test_a_key_that_is_incomplete_or_broken_is_refused(changed, message):
+def test_incomplete_or_invalid_customer_key_is_refused(changed, message):
     with refused("InvalidArgument", message):
         begun(customer(KEY, **changed))
 
 
-def test_another_algorithm_for_a_key_is_refused():
+def test_unsupported_customer_key_algorithm_is_refused():
     with refused("InvalidEncryptionAlgorithmError"):
         begun(customer(KEY, algorithm="AES128"))
 
 
-def test_both_ways_at_once_are_refused():
+def test_sse_c_combined_with_sse_s3_is_refused():
     with refused("InvalidArgument", "incompatible"):
         begun(customer(KEY) | {encryption.HEADER: "AES256"})
 
 
 @pytest.mark.parametrize("name", ["aws-kms-key-id", "context"])
 @pytest.mark.parametrize("how", [{}, {encryption.HEADER: "AES256"}], ids=["alone", "AES256"])
-def test_a_key_services_headers_need_a_key_service(name, how):
+def test_kms_headers_without_sse_kms_are_refused(name, how):
     with refused("InvalidArgument", "aws:kms"):
         begun(how | {f"{encryption.HEADER}-{name}": "k"})
 
 
 @pytest.mark.parametrize("name", ["aws:kms", "aws:kms:dsse"])
-def test_a_key_service_is_not_there(name):
+def test_sse_kms_returns_not_implemented(name):
     key_id = {f"{encryption.HEADER}-aws-kms-key-id": "k"}
     for more in ({}, key_id):
         with refused("NotImplemented"):
             begun({encryption.HEADER: name} | more)
 
 
-def test_nothing_that_is_kept_opens_an_object_of_the_clients_key():
+def test_sse_c_metadata_contains_no_key_material():
     sealing = begun(customer(KEY))
     kept = sealing.description
     assert set(kept) == {"alg", "key_md5", "hkdf"}
@@ -88,7 +88,7 @@ def test_nothing_that_is_kept_opens_an_object_of_the_clients_key():
     assert begun(customer(KEY)).data_key != sealing.data_key
 
 
-def test_a_part_needs_the_key_that_its_upload_began_with():
+def test_part_requires_customer_key_of_upload():
     kept = begun(customer(KEY)).description
     assert encryption.part_key(kept, customer(KEY)) == encryption.data_key(kept, customer(KEY))
     with refused("InvalidRequest", "multipart upload initiate requested encryption"):
@@ -98,7 +98,7 @@ def test_a_part_needs_the_key_that_its_upload_began_with():
 
 
 @pytest.mark.parametrize("how", [{}, {encryption.HEADER: "AES256"}], ids=["plain", "AES256"])
-def test_a_part_may_not_bring_a_key_of_its_own(how, monkeypatch):
+def test_part_with_customer_key_is_refused_unless_upload_uses_sse_c(how, monkeypatch):
     class NoSettings:
         texts = {}
 

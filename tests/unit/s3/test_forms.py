@@ -42,7 +42,7 @@ def code(call, *arguments, **more):
 
 
 @pytest.mark.parametrize("step", [1, 2, 3, 5, 64, 10_000])
-def test_fields_and_file_are_read_at_any_step(step):
+def test_form_is_parsed_with_any_read_size(step):
     body = body_of(
         ('name="Key"', "a/${filename}"),
         ("name=acl", ""),
@@ -69,7 +69,7 @@ def test_fields_and_file_are_read_at_any_step(step):
         ('name="file"; filename="../../etc/passwd"', "passwd"),
     ],
 )
-def test_the_name_of_the_file_is_read(head, filename):
+def test_filename_is_parsed(head, filename):
     form = read_form(reader(body_of((head, "x"))), BOUNDARY.encode())
     assert form.filename == filename
     assert b"".join(form.file) == b"x"
@@ -87,7 +87,7 @@ def test_the_name_of_the_file_is_read(head, filename):
     ],
 )
 @pytest.mark.parametrize("step", [1, 4, 10_000])
-def test_what_is_only_like_a_boundary_is_content(content, step):
+def test_partial_boundary_match_is_file_content(content, step):
     # A letter behind: what the boundary is followed by must not come from the end of the content.
     body = body_of(("name=file", content + "x"))
     form = read_form(reader(body, step), BOUNDARY.encode())
@@ -95,39 +95,39 @@ def test_what_is_only_like_a_boundary_is_content(content, step):
 
 
 @pytest.mark.parametrize("end", ["--", "--\r\n", "--epilogue", " \t\r\n"])
-def test_a_boundary_ends_the_file_whatever_follows_it(end):
+def test_boundary_ends_the_file_whatever_follows_it(end):
     body = body_of(("name=file", "x"), end=False) + f"--{BOUNDARY}{end}".encode()
     assert b"".join(read_form(reader(body, 1), BOUNDARY.encode()).file) == b"x"
 
 
-def test_a_boundary_without_its_end_is_a_body_that_was_cut_off():
+def test_truncated_boundary_returns_incomplete_body():
     body = body_of(("name=file", "x"), end=False) + f"--{BOUNDARY}-".encode()
     form = read_form(reader(body), BOUNDARY.encode())
     assert code(lambda: list(form.file)) == "IncompleteBody"
 
 
-def test_a_body_that_never_begins_is_refused():
+def test_overlong_preamble_is_refused():
     body = b"x" * 30_000 + body_of(("name=key", "k"))
     assert code(read_form, reader(body, 4096), BOUNDARY.encode()) == "MalformedPOSTRequest"
 
 
 @pytest.mark.parametrize("head", ["", "filename=x", 'name=""', "\xff"])
-def test_a_part_without_a_name_is_refused(head):
+def test_part_without_a_name_is_refused(head):
     assert code(read_form, reader(body_of((head, "x"))), b"XYZ") == "MalformedPOSTRequest"
 
 
-def test_a_preamble_is_skipped():
+def test_preamble_is_skipped():
     body = b"anything\r\n" + body_of(("name=key", "k"), ('name="file"', "x"))
     assert read_form(reader(body), BOUNDARY.encode()).fields == {"key": "k"}
 
 
-def test_a_body_that_is_cut_off_is_refused():
+def test_truncated_body_is_refused():
     body = body_of(("name=file", "x" * 100), end=False)[:-20]
     form = read_form(reader(body), BOUNDARY.encode())
     assert code(lambda: list(form.file)) == "IncompleteBody"
 
 
-def test_too_much_before_the_file_is_refused():
+def test_oversized_fields_before_file_are_refused():
     many = body_of(*((f"name=f{i}", "v" * 300) for i in range(90)))
     assert code(read_form, reader(many, 4096), BOUNDARY.encode()) == "MaxPostPreDataLengthExceeded"
     long = f"--{BOUNDARY}\r\nX: {'y' * 20_000}".encode()
@@ -141,12 +141,12 @@ def test_too_much_before_the_file_is_refused():
         ('Multipart/Form-Data; charset=utf-8; boundary="a b"', b"a b"),
     ],
 )
-def test_the_boundary_is_read(content_type, boundary):
+def test_boundary_is_parsed_from_content_type(content_type, boundary):
     assert boundary_of(content_type) == boundary
 
 
 @pytest.mark.parametrize("content_type", ["", "text/plain", "multipart/form-data"])
-def test_a_body_that_is_no_form_is_refused(content_type):
+def test_non_multipart_content_type_is_refused(content_type):
     assert code(boundary_of, content_type) == "PreconditionFailed"
 
 
@@ -159,7 +159,7 @@ def check(text, fields, bucket="photos"):
     parse_post_policy(text).check(fields, bucket=bucket, now=NOW)
 
 
-def test_a_form_that_meets_its_policy_is_accepted():
+def test_form_that_meets_its_policy_is_accepted():
     text = policy(
         {"bucket": "photos"},
         ["starts-with", "$key", "user/"],
@@ -182,35 +182,35 @@ def test_a_form_that_meets_its_policy_is_accepted():
     assert code(check, text, fields | {"extra": "1"}) == "AccessDenied"
 
 
-def test_a_field_that_is_missing_meets_no_condition():
+def test_missing_field_fails_policy_condition():
     assert code(check, policy(["starts-with", "$content-type", ""]), {}) == "AccessDenied"
     check(policy(["starts-with", "$content-type", ""]), {"content-type": ""})
 
 
-def test_a_dollar_may_be_escaped():
+def test_policy_accepts_escaped_dollar_sign():
     conditions = r'[["eq", "$key", "\$a\\$b\v"]]'
     text = f'{{"expiration": "{LATER}", "conditions": {conditions}}}'
     encoded = base64.encodebytes(text.encode()).decode()
     check(encoded, {"key": "$a\\$b\v"})
 
 
-def test_every_range_of_sizes_holds():
+def test_multiple_content_length_ranges_are_intersected():
     found = parse_post_policy(
         policy(["content-length-range", 2, 9], ["content-length-range", "0", "4"])
     )
     assert found.size_range == (2, 4)
 
 
-def test_the_name_of_the_file_is_put_into_all_fields_but_those_that_sign():
+def test_filename_is_substituted_except_in_signature_fields():
     fields = dict.fromkeys(["key", "x-amz-meta-name", "policy", "signature"], "a/${filename}")
     assert with_filename(fields, "b") == fields | {"key": "a/b", "x-amz-meta-name": "a/b"}
 
 
-def test_an_expired_policy_is_refused():
+def test_expired_policy_is_refused():
     assert code(check, policy(expiration="2026-11-22T00:00:00Z"), {}) == "AccessDenied"
 
 
-def test_the_size_of_the_file_has_a_range():
+def test_content_length_range_is_enforced():
     found = parse_post_policy(policy(["content-length-range", 2, 4]))
     found.check_size(3)
     found.check_size(1, is_whole=False)
@@ -242,5 +242,5 @@ def test_the_size_of_the_file_has_a_range():
         policy("key"),
     ],
 )
-def test_a_malformed_policy_is_refused(text):
+def test_malformed_policy_is_refused(text):
     assert code(parse_post_policy, text) == "InvalidPolicyDocument"

@@ -32,7 +32,7 @@ EVERYTHING = ("Allow", "Resource", "*")
         ([EVERYTHING, ("Deny", "NotResource", "logs/ci/a/*")], False),
     ],
 )
-def test_a_range_is_allowed_if_no_key_is_left_out_or_denied(statements, is_allowed):
+def test_key_range_is_allowed_only_if_every_key_is_allowed(statements, is_allowed):
     written = [
         {"Effect": effect, "Action": "s3:PutObject", element: f"arn:aws:s3:::{resource}"}
         for effect, element, resource in statements

@@ -22,7 +22,7 @@ def ring(settings):
     return write
 
 
-def test_a_key_is_wrapped_by_the_first_and_opened_by_any(ring):
+def test_first_key_wraps_and_any_key_unwraps(ring):
     ring("# keys\n" + line("old", 1))
     name, wrapped = keyring.wrap(DATA_KEY)
     assert name == "old"
@@ -31,7 +31,7 @@ def test_a_key_is_wrapped_by_the_first_and_opened_by_any(ring):
     assert keyring.wrap(DATA_KEY)[0] == "new"
 
 
-def test_a_key_that_is_gone_or_another_is_named(ring):
+def test_unwrap_error_reports_missing_or_changed_key(ring):
     ring(line("old", 1))
     name, wrapped = keyring.wrap(DATA_KEY)
     ring(line("new", 2))
@@ -42,7 +42,7 @@ def test_a_key_that_is_gone_or_another_is_named(ring):
         keyring.unwrap(name, wrapped)
 
 
-def test_without_a_file_the_cluster_secret_gives_the_key(settings):
+def test_key_is_derived_from_cluster_secret_without_keyring_file(settings):
     settings.RS3GW_KEYRING, settings.RS3GW_CLUSTER_SECRET = "", "s" * 40
     name, wrapped = keyring.wrap(DATA_KEY)
     assert (name, keyring.unwrap(name, wrapped)) == ("cluster", DATA_KEY)
@@ -58,13 +58,13 @@ def test_without_a_file_the_cluster_secret_gives_the_key(settings):
         (line("a", 1) + line("a", 2), "line 2"),
     ],
 )
-def test_a_bad_keyring_is_refused(ring, text, reason):
+def test_bad_keyring_is_refused(ring, text, reason):
     ring(text)
     with pytest.raises(SettingError, match=reason):
         keyring.check()
 
 
-def test_a_file_does_not_shut_out_what_the_cluster_secret_sealed(ring, settings):
+def test_cluster_secret_still_unwraps_after_keyring_file_is_added(ring, settings):
     settings.RS3GW_CLUSTER_SECRET = "s" * 40
     ring("")
     name, wrapped = keyring.wrap(DATA_KEY)
@@ -73,7 +73,7 @@ def test_a_file_does_not_shut_out_what_the_cluster_secret_sealed(ring, settings)
     assert keyring.unwrap(name, wrapped) == DATA_KEY
 
 
-def test_a_node_that_joins_a_cluster_still_opens_its_own(ring, settings):
+def test_node_unwraps_its_old_keys_after_joining_cluster(ring, settings):
     ring("")
     settings.RS3GW_CLUSTER_SECRET = ""
     name, wrapped = keyring.wrap(DATA_KEY)
@@ -85,7 +85,7 @@ def test_a_node_that_joins_a_cluster_still_opens_its_own(ring, settings):
 
 
 @pytest.mark.parametrize(("mode", "is_warned"), [(0o600, False), (0o640, False), (0o644, True)])
-def test_a_file_that_everybody_reads_is_warned_of(
+def test_world_readable_keyring_file_logs_warning(
     ring, tmp_path, monkeypatch, caplog, mode, is_warned
 ):
     ring(line("a", 1))

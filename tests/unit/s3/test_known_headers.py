@@ -37,7 +37,7 @@ def refused_header(call, *arguments):
     return caught.value.details["Header"]
 
 
-def test_the_headers_that_are_not_served_are_those_of_the_model():
+def test_unsupported_header_list_matches_aws_model():
     # The encryption refuses these itself, with Amazon's errors.
     names = {name.lower() for name in never_served("header")} - {
         "x-amz-server-side-encryption",
@@ -49,14 +49,14 @@ def test_the_headers_that_are_not_served_are_those_of_the_model():
         assert refused_header(known_headers.check, "PutObject", {name: "1"}) == name
 
 
-def test_served_headers_of_the_model_are_neither_refused_nor_ignored():
+def test_supported_headers_are_neither_refused_nor_ignored():
     for operation, name, is_served in members_at("header"):
         if is_served:
             is_read = s3_model.model().operation_model(operation).http["method"] in routes.READS
             assert known_headers.check(operation, {name.lower(): "1"}, is_read=is_read) == []
 
 
-def test_writes_refuse_the_parameters_of_the_model_that_are_not_served():
+def test_writes_refuse_unsupported_parameters_of_aws_model():
     model, unserved = s3_model.model(), never_served("querystring")
     of_writes = {
         name
@@ -67,7 +67,7 @@ def test_writes_refuse_the_parameters_of_the_model_that_are_not_served():
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-def test_an_unknown_member_of_a_family_is_refused_on_writes(family):
+def test_unknown_header_with_known_prefix_is_refused_on_writes(family):
     name = f"x-amz-{family}-newest"
     for operation in ("PutObject", "DeleteObject", "CreateBucket"):
         assert refused_header(known_headers.check, operation, {name: "1"}) == name
@@ -83,11 +83,11 @@ def test_other_unknown_headers_are_ignored(name):
 
 
 @pytest.mark.parametrize("name", ["x-amz-acl", "x-amz-meta-a", "x-amz-object-lock-mode"])
-def test_a_trailer_that_would_change_the_object_as_a_header_is_refused(name):
+def test_trailer_that_would_modify_object_is_refused(name):
     assert refused_header(known_headers.check_trailers, [name]) == name
 
 
-def test_only_the_first_names_get_a_label_of_their_own():
+def test_metric_labels_for_header_names_are_capped():
     labels = ignored_headers.Labels()
     names = [f"x-amz-{number}" for number in range(ignored_headers.NAMES_MAX)]
     assert [labels.assign(name) for name in names] == [(name, True) for name in names]

@@ -47,12 +47,12 @@ def acts(rule, *versions, seconds=0.0, day_seconds=10, key="logs/a", **more):
 EXPIRED = [(DeletionKind.EXPIRE_CURRENT, "v")]
 
 
-def test_with_a_short_day_an_object_expires_at_its_very_age():
+def test_object_expires_at_exact_age_with_shortened_day():
     assert acts(EXPIRES, current(), seconds=29.9) == []
     assert acts(EXPIRES, current(), seconds=30) == EXPIRED
 
 
-def test_with_a_real_day_an_object_expires_at_the_next_midnight():
+def test_object_expires_at_next_midnight_with_real_day():
     last_second = datetime(2026, 1, 18, 23, 59, 59, tzinfo=UTC)
     midnight = datetime(2026, 1, 19, tzinfo=UTC)
     decide = [decide_key([EXPIRES], "a", [current()], now=now, day_seconds=DAY)
@@ -61,7 +61,7 @@ def test_with_a_real_day_an_object_expires_at_the_next_midnight():
     assert decide[1][0].rule_id == "e"
 
 
-def test_a_date_expires_everything_from_then_on():
+def test_expiration_date_applies_from_that_date_on():
     rule = LifecycleRule(
         rule_id="d", prefix="", expiration=Expiration(date=WRITTEN + timedelta(seconds=5))
     )
@@ -83,7 +83,7 @@ def test_a_date_expires_everything_from_then_on():
         (LifecycleFilter(smaller_than_bytes=10), {"size_bytes": 9}, True),
     ],
 )
-def test_a_filter_chooses_by_all_that_it_names(chosen, facts, is_chosen):
+def test_filter_requires_all_predicates_to_match(chosen, facts, is_chosen):
     rule = LifecycleRule(rule_id="f", filter=chosen, expiration=Expiration(days=1))
     assert acts(rule, current(**facts), seconds=100) == (EXPIRED if is_chosen else [])
     header = expiration_header(
@@ -92,7 +92,7 @@ def test_a_filter_chooses_by_all_that_it_names(chosen, facts, is_chosen):
     assert bool(header) == is_chosen
 
 
-def test_the_newest_replaced_versions_are_kept_and_the_others_go_when_old():
+def test_old_noncurrent_versions_expire_except_newest_ones():
     rule = LifecycleRule(
         rule_id="n",
         filter=LifecycleFilter(),
@@ -114,7 +114,7 @@ MARKER_ONLY = LifecycleRule(
 GONE = [(DeletionKind.DELETE_MARKER, "v")]
 
 
-def test_a_delete_marker_goes_when_it_is_all_that_is_left():
+def test_delete_marker_is_removed_when_no_versions_remain():
     marker = current(is_delete_marker=True)
     assert acts(MARKER_ONLY, marker) == GONE
     assert acts(MARKER_ONLY, marker, old("1", 1)) == []
@@ -122,14 +122,14 @@ def test_a_delete_marker_goes_when_it_is_all_that_is_left():
     assert acts(MARKER_ONLY, current()) == []
 
 
-def test_a_rule_of_days_also_cleans_up_delete_markers_of_that_age():
+def test_expiration_days_also_removes_old_delete_markers():
     marker = current(is_delete_marker=True)
     assert acts(EXPIRES, marker, seconds=29) == []
     assert acts(EXPIRES, marker, seconds=30) == GONE
     assert acts(EXPIRES, marker, old("1", 1), seconds=1000) == []
 
 
-def test_a_rule_about_content_leaves_delete_markers_alone():
+def test_rule_with_size_filter_skips_delete_markers():
     rule = LifecycleRule(
         rule_id="s",
         filter=LifecycleFilter(smaller_than_bytes=10),
@@ -151,7 +151,7 @@ def test_uploads_are_aborted_by_their_age_and_prefix():
     assert not decide(tagged, "logs/a", 1000)
 
 
-def test_the_header_names_the_first_expiry_and_its_rule():
+def test_expiration_header_names_earliest_expiry_and_rule():
     later = LifecycleRule(rule_id="later", prefix="", expiration=Expiration(days=30))
     first = LifecycleRule(rule_id="a b/ü", prefix="", expiration=Expiration(days=3))
     value = expiration_header([later, first], "a", {}, 0, WRITTEN)
@@ -160,12 +160,12 @@ def test_the_header_names_the_first_expiry_and_its_rule():
     assert expiration_header([MARKER_ONLY], "a", {}, 0, WRITTEN) == ""
 
 
-def test_a_header_can_be_written_for_the_longest_time():
+def test_expiration_header_is_capped_at_year_9999():
     rule = LifecycleRule(rule_id="r", prefix="", expiration=Expiration(days=2**31 - 1))
     assert "Dec 9999" in expiration_header([rule], "a", {}, 0, WRITTEN)
 
 
-def test_transitions_label_versions_with_the_last_class_that_is_due():
+def test_latest_due_transition_sets_storage_class():
     rule = LifecycleRule(
         rule_id="t",
         filter=LifecycleFilter(),

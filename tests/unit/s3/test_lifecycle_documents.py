@@ -107,12 +107,12 @@ LEGACY = (
 
 
 @pytest.mark.parametrize("rules", [VARIED, LEGACY])
-def test_rules_survive_their_xml_and_their_json(rules):
+def test_lifecycle_rules_round_trip_through_xml_and_json(rules):
     assert parse_lifecycle(lifecycle_xml(rules), new_id=lambda: "made") == rules
     assert from_json(json.loads(json.dumps(to_json(rules)))) == rules
 
 
-def test_a_rule_without_a_name_gets_one():
+def test_rule_without_id_gets_generated_id():
     assert parse(rule(rule_id=""))[0].rule_id == "made"
     without = rule().replace("<ID>one</ID>", "")
     assert parse(without)[0].rule_id == "made"
@@ -164,7 +164,7 @@ def test_dates_at_midnight_are_read(text):
         transition("<Days>1</Days><Date>2017-09-27</Date><StorageClass>GLACIER</StorageClass>"),
     ],
 )
-def test_what_is_not_the_schema_is_malformed(rules):
+def test_schema_violation_returns_malformed_xml(rules):
     with refused("MalformedXML"):
         parse(rules)
 
@@ -237,16 +237,16 @@ def test_rules_that_contradict_themselves_are_invalid_requests(rules):
         parse(rules)
 
 
-def test_tags_that_cannot_exist_are_refused():
+def test_invalid_filter_tag_is_refused():
     with refused("InvalidTag"):
         parse(chosen(TAG.replace("<Key>k", f"<Key>{'k' * 129}")))
 
 
-def test_an_empty_prefix_beside_another_predicate_is_tolerated():
+def test_empty_prefix_beside_another_predicate_is_tolerated():
     size = "<Prefix/><ObjectSizeGreaterThan>2000</ObjectSizeGreaterThan>"
     expected = LifecycleFilter(prefix="", larger_than_bytes=2000)
     assert parse(chosen(size))[0].filter == expected
 
 
-def test_a_thousand_rules_are_accepted():
+def test_thousand_rules_are_accepted():
     assert len(parse("".join(rule(rule_id=f"r{number}") for number in range(1000)))) == 1000

@@ -1,4 +1,4 @@
-"""The objects on a page of a listing: what is made once for many must fit each of them."""
+"""Listing entries: formatting done once per page must be right for each object."""
 
 import json
 from xml.etree import ElementTree
@@ -28,21 +28,21 @@ def parsed(*lines, encoding="", owner=""):
 
 
 @given(st.integers(0, YEAR_2100_MS))
-def test_a_time_is_told_as_everywhere_else(milliseconds):
+def test_listing_timestamp_format_matches_other_responses(milliseconds):
     assert iso_ms(milliseconds) == response.iso(clock.from_ms(milliseconds))
 
 
 @given(st.lists(st.text(st.characters(codec="utf-8"))), st.sampled_from(["", "url"]))
-def test_many_keys_are_written_as_each_of_them(keys, encoding):
+def test_batch_key_encoding_matches_single_key_encoding(keys, encoding):
     assert xml.key_texts(keys, encoding) == [xml.key_text(key, encoding) for key in keys]
 
 
-def test_one_odd_key_among_plain_ones_is_escaped():
+def test_special_character_in_one_of_many_keys_is_escaped():
     found = parsed(line("a"), line("b & c"), line("d"))
     assert [item.findtext("Key") for item in found] == ["a", "b & c", "d"]
 
 
-def test_storage_class_and_owner_are_those_of_each_object(monkeypatch):
+def test_listing_shows_storage_class_and_owner_per_object(monkeypatch):
     monkeypatch.setattr(response.cache, "display_name", str.title)
     named = line(headers=json.dumps({"owner": "olga", "storage_class": "GLACIER"}))
     first, second = parsed(named, line(), owner="root")
@@ -53,7 +53,7 @@ def test_storage_class_and_owner_are_those_of_each_object(monkeypatch):
     )
 
 
-def test_checksums_are_named():
+def test_listing_shows_checksum_algorithms_and_type():
     sums = json.dumps(
         {"crc32": "3q2+7w==", "sha256": "n4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg="}
     )

@@ -1,4 +1,4 @@
-"""Every operation has a name of its own in server access logs."""
+"""Operation names in server access logs."""
 
 import re
 from collections import defaultdict
@@ -50,7 +50,7 @@ AT_AMAZON = {
 }
 
 
-def test_every_served_operation_has_the_expected_name():
+def test_every_operation_has_expected_access_log_name():
     expected = {
         operation: f"REST.{method}.{resource}"
         for resource, text in AT_AMAZON.items()
@@ -59,7 +59,7 @@ def test_every_served_operation_has_the_expected_name():
     assert {operation: NAMES[operation] for operation in OPERATIONS} == expected
 
 
-def test_only_the_acls_of_buckets_and_objects_share_a_name():
+def test_only_bucket_and_object_acl_operations_share_log_name():
     operations = defaultdict(set)
     for operation, name in NAMES.items():
         operations[name].add(operation)
@@ -73,5 +73,5 @@ def test_only_the_acls_of_buckets_and_objects_share_a_name():
     ("operation", "name"),
     [("CopyObject", "REST.COPY.OBJECT_GET"), ("UploadPartCopy", "REST.COPY.PART_GET")],
 )
-def test_the_source_of_a_copy_has_its_own_name(operation, name):
+def test_copy_source_has_separate_log_name(operation, name):
     assert SOURCE_NAMES[operation] == name

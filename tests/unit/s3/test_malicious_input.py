@@ -1,4 +1,4 @@
-"""Documents, names and texts that mean harm."""
+"""Malicious XML documents, names and texts."""
 
 import logging
 
@@ -15,13 +15,13 @@ BOMB = (
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "utf-16-le", "utf-16-be"])
-def test_no_entity_expands_whatever_the_encoding(encoding):
+def test_xml_entities_are_refused_in_every_encoding(encoding):
     with pytest.raises(S3Error) as refused:
         xml.parse_tagging(BOMB.format(encoding[:6]).encode(encoding), tags_max=10)
     assert refused.value.code == "MalformedXML"
 
 
-def test_a_text_from_outside_begins_no_line_of_the_log():
+def test_untrusted_text_cannot_forge_log_lines():
     forged = "no\n2026-01-01 ERROR root all is lost\r\x1b[2J"
     record = logging.LogRecord("a", logging.INFO, "", 0, "asked for %s", (forged,), None)
     first, *others = LineFormatter().format(record).split("\n")

@@ -11,7 +11,7 @@ NOW = datetime(2026, 1, 2, tzinfo=UTC)
 
 
 @pytest.mark.parametrize("date", ["9999-12-31T23:59:59-05:00", "0001-01-01T00:00:00+05:00"])
-def test_a_date_outside_the_calendar_in_utc_is_refused(date):
+def test_retention_date_overflowing_in_utc_is_refused(date):
     headers = {"x-amz-object-lock-mode": "GOVERNANCE", "x-amz-object-lock-retain-until-date": date}
     with pytest.raises(S3Error) as caught:
         object_lock.lock_from_headers(headers, NOW)

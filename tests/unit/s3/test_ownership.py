@@ -21,7 +21,7 @@ HANDED = canned_acl("bucket-owner-full-control", owner="writer", bucket_owner="o
 
 
 @pytest.mark.parametrize("ownership", OWNERSHIPS)
-def test_ownership_controls_are_read_as_written(ownership):
+def test_ownership_controls_round_trip_through_xml(ownership):
     assert parse_ownership_controls(ownership_controls_xml(ownership)) == ownership
     assert parse_ownership(ownership) == ownership
 
@@ -35,7 +35,7 @@ def test_ownership_controls_are_read_as_written(ownership):
         "<Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule>" * 2,
     ],
 )
-def test_wrong_ownership_controls_are_refused(rules):
+def test_invalid_ownership_controls_are_refused(rules):
     with pytest.raises(S3Error, match="one Rule"):
         parse_ownership_controls(f"<OwnershipControls>{rules}</OwnershipControls>".encode())
     with pytest.raises(S3Error) as caught:
@@ -43,7 +43,7 @@ def test_wrong_ownership_controls_are_refused(rules):
     assert caught.value.code == "InvalidArgument"
 
 
-def test_a_public_access_block_is_read_as_written():
+def test_public_access_block_round_trips_through_xml():
     block = PublicAccessBlock(True, False, True, False)
     assert parse_public_access_block(public_access_block_xml(block)) == block
     head, tail = b"<PublicAccessBlockConfiguration>", b"</PublicAccessBlockConfiguration>"
@@ -57,7 +57,7 @@ def test_a_public_access_block_is_read_as_written():
     ["<Other>true</Other>", "<BlockPublicAcls>1</BlockPublicAcls>",
      "<BlockPublicAcls>true</BlockPublicAcls>" * 2],
 )  # fmt: skip
-def test_a_wrong_public_access_block_is_refused(inner):
+def test_invalid_public_access_block_is_refused(inner):
     name = "PublicAccessBlockConfiguration"
     with pytest.raises(S3Error, match="at most once"):
         parse_public_access_block(f"<{name}>{inner}</{name}>".encode())
@@ -65,7 +65,7 @@ def test_a_wrong_public_access_block_is_refused(inner):
         parse_public_access_block(b"<Other/>")
 
 
-def test_of_two_public_access_blocks_the_stricter_settings_hold():
+def test_merged_public_access_blocks_keep_stricter_settings():
     bucket, account = PublicAccessBlock(True, False, False, True), PublicAccessBlock(False, True)
     assert bucket.merge(account) == PublicAccessBlock(True, True, False, True)
 
@@ -81,7 +81,7 @@ def test_of_two_public_access_blocks_the_stricter_settings_hold():
         (Acl("owner", (FULL, Grant(ALL_USERS, "READ"))), "public-read", False),
     ],
 )
-def test_where_lists_are_off_only_what_holds_anyway_is_accepted(acl, canned, accepted):
+def test_bucket_owner_enforced_accepts_only_owner_full_control_acls(acl, canned, accepted):
     def check(ownership):
         check_acl_accepted(acl, canned=canned, ownership=ownership, bucket_owner="owner")
 
@@ -105,7 +105,7 @@ def test_where_lists_are_off_only_what_holds_anyway_is_accepted(acl, canned, acc
         (HANDED, "BucketOwnerEnforced", "owner"),
     ],
 )
-def test_who_owns_a_new_object(acl, ownership, owner):
+def test_ownership_setting_determines_owner_of_new_object(acl, ownership, owner):
     found = new_object_acl(acl, writer="writer", bucket_owner="owner", ownership=ownership)
     assert found.owner == owner
     assert Grant(owner, "FULL_CONTROL") in found.grants
@@ -113,7 +113,7 @@ def test_who_owns_a_new_object(acl, ownership, owner):
         assert found.grants == (FULL,)
 
 
-def test_an_object_of_nobody_is_the_bucket_owners():
+def test_anonymous_upload_belongs_to_bucket_owner():
     found = new_object_acl(None, writer="", bucket_owner="owner", ownership="ObjectWriter")
     assert found == Acl("owner", (FULL,))
     public = canned_acl("public-read", owner="", bucket_owner="owner")
@@ -121,7 +121,7 @@ def test_an_object_of_nobody_is_the_bucket_owners():
     assert found == Acl("owner", (FULL, Grant(ALL_USERS, "READ")))
 
 
-def test_the_owner_of_the_bucket_keeps_the_grants_it_sends_unless_lists_are_off():
+def test_bucket_owner_grants_are_kept_unless_acls_are_disabled():
     public = canned_acl("public-read", owner="owner", bucket_owner="owner")
     people = {"writer": "owner", "bucket_owner": "owner"}
     assert new_object_acl(public, **people, ownership="ObjectWriter") == public

@@ -36,14 +36,14 @@ def ask(principal=OTHER, action="s3:GetObject", resource=f"{BUCKET}/cat.jpg", **
     return Ask(principal, action, resource, {"aws:sourceip": ("203.0.113.9",)} | context)
 
 
-def test_everyone_may_read_what_a_public_policy_allows():
+def test_public_policy_allows_only_listed_action_and_resource():
     policy = bucket_policy({"Action": ["s3:GetObject"], "Resource": [f"{BUCKET}/*"]})
     assert policy.decide(ask(ANONYMOUS)) == "allow"
     assert policy.decide(ask(ANONYMOUS, action="s3:PutObject")) == "none"
     assert policy.decide(ask(ANONYMOUS, resource=BUCKET)) == "none"
 
 
-def test_an_explicit_deny_wins_wherever_it_stands():
+def test_explicit_deny_wins_in_any_statement_order():
     allow, deny = {"Action": "s3:*"}, {"Effect": "Deny", "Action": "s3:DeleteObject"}
     for policy in (bucket_policy(allow, deny), bucket_policy(deny, allow)):
         assert policy.decide(ask(action="s3:DeleteObject")) == "deny"
@@ -65,25 +65,25 @@ def test_an_explicit_deny_wins_wherever_it_stands():
         ({"Service": "logging.s3.amazonaws.com"}, ()),
     ],
 )
-def test_a_principal_means_whom_it_names(principal, who):
+def test_principal_matches_only_named_identities(principal, who):
     policy = bucket_policy({"Principal": principal})
     everyone = (OWNER, OTHER, BOB, CAROL, ANONYMOUS)
     assert {p for p in everyone if policy.decide(ask(p)) == "allow"} == set(who)
 
 
-def test_a_user_without_an_account_is_one_of_the_buckets_owner():
+def test_user_arn_without_account_refers_to_bucket_owner_account():
     policy = bucket_policy({"Principal": {"AWS": "arn:aws:iam:::user/bob"}})
     assert policy.decide(ask(BOB, **{"aws:resourceaccount": ("444455556666",)})) == "allow"
     assert policy.decide(ask(BOB, **{"aws:resourceaccount": ("111122223333",)})) == "none"
 
 
-def test_a_service_is_known_by_its_name_in_the_context():
+def test_service_principal_matches_service_name_in_context():
     policy = bucket_policy({"Principal": {"Service": "logging.s3.amazonaws.com"}})
     context = {"aws:principalservicename": ("logging.s3.amazonaws.com",)}
     assert policy.decide(ask(ANONYMOUS, **context)) == "allow"
 
 
-def test_an_allow_for_the_account_can_be_asked_not_to_cover_its_users():
+def test_by_name_check_ignores_account_wide_allow_but_not_deny():
     policy = bucket_policy({"Principal": {"AWS": "444455556666"}})
     deny = bucket_policy({"Principal": {"AWS": "444455556666"}, "Effect": "Deny"})
     by_name = Ask(BOB, "s3:GetObject", BUCKET, {}, by_name=True)
@@ -98,7 +98,7 @@ def test_not_principal_denies_everyone_but_those_named():
     assert [policy.decide(ask(p)) for p in asked] == ["deny", "none", "none", "deny", "deny"]
 
 
-def test_actions_ignore_case_and_take_wildcards():
+def test_actions_are_case_insensitive_and_support_wildcards():
     policy = user_policy(Action=["S3:get*", "s3:Put?bject"])
     for action in ("s3:GetObject", "s3:GetBucketAcl", "s3:PutObject"):
         assert policy.decide(ask(action=action)) == "allow"
@@ -113,46 +113,46 @@ def test_not_action_and_not_resource_mean_everything_else():
     assert policy.decide(ask(resource=f"{BUCKET}/secret/a")) == "none"
 
 
-def test_resources_mind_case_and_take_every_character():
+def test_resources_are_case_sensitive_and_wildcards_match_any_character():
     policy = user_policy(Resource=[f"{BUCKET}/a?c/*.jpg"])
     assert policy.decide(ask(resource=f"{BUCKET}/a/c/x\ny/é.jpg")) == "allow"
     assert policy.decide(ask(resource=f"{BUCKET}/abc/x.JPG")) == "none"
     assert policy.decide(ask(resource=f"{BUCKET}/ac/x.jpg")) == "none"
 
 
-def test_the_account_in_the_arn_of_a_bucket_says_nothing():
+def test_account_in_bucket_arn_is_ignored():
     policy = bucket_policy({"Resource": "arn:aws:s3::tenant:photos/*"})
     assert policy.decide(ask()) == "allow"
 
 
-def test_a_user_has_a_folder_of_its_own_name():
+def test_username_variable_limits_user_to_home_prefix():
     policy = user_policy(Resource=f"{BUCKET}/home/${{aws:username}}/*")
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/home/bob/x")) == "allow"
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/home/carol/x")) == "none"
     assert policy.decide(ask(OTHER, resource=f"{BUCKET}/home//x")) == "none"
 
 
-def test_the_name_of_a_user_is_not_a_pattern():
+def test_wildcard_in_username_is_matched_literally():
     policy = user_policy(Resource=f"{BUCKET}/home/${{aws:username}}/*")
     star = Principal("444455556666", "AIDASTAR", "*")
     assert policy.decide(ask(star, resource=f"{BUCKET}/home/bob/x")) == "none"
     assert policy.decide(ask(star, resource=f"{BUCKET}/home/*/x")) == "allow"
 
 
-def test_variables_are_text_in_the_old_version():
+def test_variables_are_literal_in_2008_policy_version():
     policy = user_policy(version="2008-10-17", Resource=f"{BUCKET}/${{aws:username}}")
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/bob")) == "none"
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/${{aws:username}}")) == "allow"
 
 
-def test_variables_have_defaults_and_stand_for_special_characters():
+def test_variables_support_defaults_and_special_characters():
     policy = user_policy(Resource=f"{BUCKET}/${{aws:username, 'guest'}}/${{*}}${{?}}${{$}}")
     assert policy.decide(ask(OTHER, resource=f"{BUCKET}/guest/*?$")) == "allow"
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/bob/*?$")) == "allow"
     assert policy.decide(ask(BOB, resource=f"{BUCKET}/bob/xx$")) == "none"
 
 
-def test_a_context_cannot_claim_to_be_somebody():
+def test_request_context_cannot_override_identity_keys():
     policy = user_policy(Condition={"StringEquals": {"aws:username": "bob"}})
     assert policy.decide(ask(BOB)) == "allow"
     assert policy.decide(ask(CAROL, **{"aws:username": ("bob",)})) == "none"
@@ -169,7 +169,7 @@ def test_listing_can_be_limited_to_a_prefix():
     assert policy.decide(ask(**listing)) == "none"
 
 
-def test_uploads_must_be_encrypted():
+def test_policy_can_require_encrypted_uploads():
     key = "s3:x-amz-server-side-encryption"
     policy = bucket_policy(
         {"Effect": "Deny", "Condition": {"StringNotEquals": {key: "AES256"}}},
@@ -209,7 +209,7 @@ NOT_FIXED = [
 
 
 @pytest.mark.parametrize("statement", ALL_PUBLIC + [{"Condition": c} for c in NOT_FIXED])
-def test_a_policy_is_public(statement):
+def test_unrestricted_wildcard_principal_is_public(statement):
     assert is_public(bucket_policy({"Principal": {"AWS": "1"}}, statement))
 
 
@@ -218,7 +218,7 @@ def test_a_policy_is_public(statement):
     [{"Condition": c} for c in FIXED]
     + [{"Principal": {"AWS": "1"}}, {"Effect": "Deny"}, {"Effect": "Deny", "NotPrincipal": "*"}],
 )
-def test_a_policy_is_not_public(statement):
+def test_restricted_policy_is_not_public(statement):
     assert not is_public(bucket_policy(statement))
 
 
@@ -227,6 +227,6 @@ def test_a_policy_is_not_public(statement):
     ["*a" * 5000 + "b", "*" * 9000, "*?" * 5000, "*" + "?a" * 4000 + "b*", "*a?" * 3000 + "*b"],
 )
 @pytest.mark.timeout(30)  # A matcher that goes back over its steps would take years.
-def test_a_hostile_pattern_is_answered_at_once(pattern):
+def test_pathological_pattern_is_matched_quickly(pattern):
     policy = user_policy(Resource=[f"arn:{pattern}"])
     assert policy.decide(ask(resource="arn:" + "a" * 1100)) in {"allow", "none"}

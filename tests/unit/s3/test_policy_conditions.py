@@ -47,13 +47,13 @@ def holds(operator, wanted, *values, **variables):
         ("BinaryEquals", "QmluYXJ5", ["QmluYXJ5"], ["Binary"]),
     ],
 )
-def test_an_operator_compares_one_value(operator, wanted, yes, no):
+def test_condition_operator_compares_single_value(operator, wanted, yes, no):
     assert [value for value in yes if not holds(operator, wanted, value)] == []
     assert [value for value in no if holds(operator, wanted, value)] == []
 
 
 @pytest.mark.parametrize("operator", sorted(set(OPERATORS) - {"null"}))
-def test_without_the_key_only_negated_operators_hold(operator):
+def test_missing_key_satisfies_only_negated_operators(operator):
     wanted = {"bool": "true", "numeric": "1", "date": "1", "arn": "*"}
     value = next((v for kind, v in wanted.items() if operator.startswith(kind)), "1.2.3.4")
     assert holds(operator, value) is (operator in NEGATED)
@@ -62,19 +62,19 @@ def test_without_the_key_only_negated_operators_hold(operator):
     assert not holds(f"ForAnyValue:{operator}", value)
 
 
-def test_null_asks_whether_the_key_is_there():
+def test_null_operator_checks_key_presence():
     assert holds("Null", "true")
     assert not holds("Null", "true", "x")
     assert holds("Null", "false", "x")
     assert not holds("Null", "false")
 
 
-def test_if_exists_still_compares_a_key_that_is_there():
+def test_if_exists_still_compares_present_key():
     assert not holds("StringEqualsIfExists", "a", "b")
     assert not holds("StringNotEqualsIfExists", "a", "a")
 
 
-def test_for_all_values_asks_every_value():
+def test_for_all_values_requires_every_value_to_match():
     wanted = ["environment", "cost"]
     assert holds("ForAllValues:StringEquals", wanted, "cost", "environment")
     assert not holds("ForAllValues:StringEquals", wanted, "cost", "team")
@@ -82,19 +82,19 @@ def test_for_all_values_asks_every_value():
     assert not holds("ForAllValues:StringNotEquals", wanted, "team", "cost")
 
 
-def test_for_any_value_asks_for_one_value():
+def test_for_any_value_requires_one_value_to_match():
     assert holds("ForAnyValue:StringEquals", ["a", "b"], "x", "b")
     assert not holds("ForAnyValue:StringEquals", ["a", "b"], "x", "y")
     assert holds("ForAnyValue:StringNotEquals", ["a", "b"], "a", "y")
     assert not holds("ForAnyValue:StringNotEquals", ["a", "b"], "a", "b")
 
 
-def test_without_a_qualifier_one_of_several_values_is_enough():
+def test_unqualified_operator_matches_any_of_several_values():
     assert holds("StringEquals", "a", "x", "a")
     assert not holds("StringNotEquals", "a", "x", "a")
 
 
-def test_values_may_hold_variables():
+def test_condition_values_may_contain_variables():
     assert holds("StringEquals", "${aws:username}/x", "bob/x", **{"aws:username": "bob"})
     assert holds("StringEqualsIgnoreCase", "${AWS:UserName}", "BOB", **{"aws:username": "Bob"})
     assert not holds("StringLike", "${aws:username}", "bob", **{"aws:username": "*"})

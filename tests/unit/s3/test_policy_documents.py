@@ -35,11 +35,11 @@ def changed(**fields):
 
 
 @pytest.mark.parametrize("version", ["2008-10-17", "2012-10-17"])
-def test_both_versions_are_read(version):
+def test_both_policy_versions_are_parsed(version):
     assert parse_bucket_policy(document(GOOD, Version=version), bucket="photos").statements
 
 
-def test_a_policy_may_lack_a_version_and_a_list():
+def test_policy_may_omit_version_and_have_single_statement():
     text = json.dumps({"Id": "one", "Statement": GOOD | {"Sid": "first"}})
     assert len(parse_bucket_policy(text.encode(), bucket="photos").statements) == 1
 
@@ -66,7 +66,7 @@ def test_a_policy_may_lack_a_version_and_a_list():
         (document(GOOD) + " " * POLICY_BYTES_MAX, "maximum allowed document size"),
     ],
 )
-def test_what_is_no_policy_is_refused(text, reason):
+def test_malformed_policy_is_refused(text, reason):
     assert reason in refusal(text)
 
 
@@ -120,7 +120,7 @@ def test_what_is_no_policy_is_refused(text, reason):
         ({"Condition": {"ArnLike": {"aws:SourceArn": "arn:aws"}}}, "Invalid value for ArnLike"),
     ],
 )
-def test_a_wrong_statement_is_refused(fields, reason):
+def test_invalid_statement_is_refused(fields, reason):
     assert reason in refusal(changed(**fields))
 
 
@@ -137,7 +137,7 @@ def test_a_wrong_statement_is_refused(fields, reason):
         "arn:aws-cn:s3:::photos",
     ],
 )
-def test_resources_that_can_be_of_the_bucket_are_taken(resource):
+def test_resources_that_can_match_bucket_are_accepted(resource):
     assert parse_bucket_policy(changed(Resource=resource), bucket="photos")
 
 
@@ -153,11 +153,11 @@ def test_resources_that_can_be_of_the_bucket_are_taken(resource):
         {"Federated": "cognito-identity.amazonaws.com"},
     ],
 )
-def test_the_forms_of_principals_are_taken(principal):
+def test_all_principal_formats_are_accepted(principal):
     assert parse_bucket_policy(changed(Principal=principal), bucket="photos")
 
 
-def test_a_user_policy_names_no_principal_and_any_resource():
+def test_user_policy_has_no_principal_and_allows_any_resource():
     statement = {"Effect": "Allow", "Action": "iam:*", "Resource": ["*", "arn:aws:s3:::any/*"]}
     assert parse_user_policy(document(statement)).statements[0].principals is None
     for wrong in ({"Principal": "*"}, {"Resource": "photos"}, {"Action": "Get Object"}):
@@ -165,5 +165,5 @@ def test_a_user_policy_names_no_principal_and_any_resource():
             parse_user_policy(document(statement | wrong))
 
 
-def test_the_reason_for_a_refusal_is_printable():
+def test_policy_error_message_escapes_unprintable_characters():
     assert "\\x07" in refusal(changed(Effect="\x07\ud800"))

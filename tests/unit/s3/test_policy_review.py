@@ -45,7 +45,7 @@ def refusal(policy, bucket="b", **options):
         ("s3:GetObjects*", "s3:GetObject"),
     ],
 )
-def test_unknown_action_is_refused_with_the_likely_one(written, likely, bucket):
+def test_unknown_action_is_refused_with_suggestion(written, likely, bucket):
     message = refusal(text(["s3:PutObject", written], bucket=bucket), bucket)
     assert message.startswith(f"Policy has invalid action: {written} ")
     assert f"Did you mean {likely}? (line 8, column 5)" in message
@@ -69,7 +69,7 @@ def test_unknown_action_is_refused_in_not_action_too():
         ("s3:RequestObjectTag", "s3:RequestObjectTag/NAME"),
     ],
 )
-def test_unknown_key_is_refused_with_the_likely_one(written, likely, bucket):
+def test_unknown_condition_key_is_refused_with_suggestion(written, likely, bucket):
     message = refusal(text("s3:*", bucket=bucket, **when(written)), bucket)
     assert message.startswith("Policy has an invalid condition key")
     assert f"Did you mean {likely}?" in message
@@ -89,7 +89,7 @@ def test_unknown_key_is_refused_with_the_likely_one(written, likely, bucket):
         (when("ldap:user"), "invalid condition key"),
     ],
 )
-def test_bucket_policy_is_refused_where_a_policy_for_users_gets_a_warning(parts, words):
+def test_mistake_is_refused_in_bucket_policy_but_warned_in_user_policy(parts, words):
     assert words in refusal(text(**parts))
     for_users = text(**parts, bucket="")
     review.check(for_users)
@@ -99,7 +99,7 @@ def test_bucket_policy_is_refused_where_a_policy_for_users_gets_a_warning(parts,
     )
 
 
-def test_every_action_of_amazon_is_accepted():
+def test_every_aws_action_is_accepted():
     for action in action_names.KNOWN:
         review.check(text(action.name, bucket=""))
         if action.scope != "account":
@@ -154,7 +154,7 @@ def test_templates_have_no_warning():
         ),
     ],
 )
-def test_part_without_effect_is_accepted_with_a_warning(parts, words, never_matches):
+def test_ineffective_policy_element_is_accepted_with_warning(parts, words, never_matches):
     policy = text(**parts, Sid="Mine")
     review.check(policy, bucket="b")
     found = review.review(policy, bucket="b")
@@ -164,7 +164,7 @@ def test_part_without_effect_is_accepted_with_a_warning(parts, words, never_matc
     assert found.never_matches is never_matches
 
 
-def test_stored_policy_loads_is_marked_and_can_be_saved_unchanged():
+def test_stored_invalid_policy_loads_is_flagged_and_can_be_resaved():
     stored = text("s3:DeleteObjects")
     parse_bucket_policy(stored, bucket="b")
     assert review.review(stored, bucket="b").never_matches
@@ -172,7 +172,7 @@ def test_stored_policy_loads_is_marked_and_can_be_saved_unchanged():
     assert refusal(text("s3:DeleteObjects", "Allow"), stored=stored)
 
 
-def test_messages_about_broken_unicode_can_be_sent():
+def test_messages_quoting_lone_surrogates_are_encodable():
     policy = text(Sid="\ud800", **when("s3:\ud800"))
     assert "s3:?" in refusal(policy)
     assert "".join(review.warnings(policy, bucket="b")).encode()

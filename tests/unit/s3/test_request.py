@@ -19,12 +19,12 @@ from rs3gw.s3.request import UNDERSCORED, S3Request
         ("*", "/", ""),
     ],
 )
-def test_a_whole_url_is_taken_for_its_path_and_a_path_for_itself(target, path, query):
+def test_absolute_url_and_plain_path_yield_path_and_query(target, path, query):
     request = S3Request.of(RequestFactory().get("/", RAW_URI=target))
     assert (request.raw_path, request.raw_query) == (path, query)
 
 
-def test_only_metadata_may_have_an_underscore_in_its_name():
+def test_underscore_is_allowed_only_in_metadata_header_names():
     others = {"x-amz-meta-a_b": "1", "x-amz_acl": "public-read", "content_length": "5"}
     request = S3Request.of(RequestFactory().get("/", **{UNDERSCORED: others}))
     assert {name: request.headers.get(name) for name in others} == {

@@ -1,4 +1,4 @@
-"""Answers of the S3 endpoint are Django's, made with less."""
+"""The S3 endpoint's lightweight response class behaves like Django's."""
 
 import pytest
 from django.http import HttpResponse
@@ -7,11 +7,11 @@ from django.http.response import BadHeaderError
 from rs3gw.s3.response import Answer
 
 
-def test_an_answer_has_all_that_djangos_has():
+def test_response_has_same_attributes_as_django_response():
     assert vars(Answer()).keys() == vars(HttpResponse(status=200)).keys()
 
 
-def test_headers_are_found_in_any_case_and_sent_as_they_were_given():
+def test_headers_are_case_insensitive_and_case_preserving():
     answer = Answer(b"body", 206)
     answer["ETag"] = '"1"'
     answer["etag"] = '"2"'
@@ -24,12 +24,12 @@ def test_headers_are_found_in_any_case_and_sent_as_they_were_given():
 
 
 @pytest.mark.parametrize("value", ["a\r\nSet-Cookie: b=1", "a\nb", "a\rb"])
-def test_no_value_begins_another_header(value):
+def test_header_value_with_newline_is_refused(value):
     with pytest.raises(BadHeaderError):
         Answer()["x-amz-meta-a"] = value
 
 
-def test_what_is_not_ascii_is_encoded_as_django_does_it():
+def test_non_ascii_header_is_encoded_like_django():
     mine, theirs = Answer(), HttpResponse()
     mine["x-amz-meta-a"] = theirs["x-amz-meta-a"] = "naïve 漢字"
     assert mine["x-amz-meta-a"] == theirs["x-amz-meta-a"]

@@ -1,4 +1,4 @@
-"""Which requests nobody on a network could read."""
+"""Which requests count as secure transport."""
 
 import pytest
 
@@ -30,6 +30,6 @@ ELSEWHERE = "203.0.113.7"
         (True, {"host": "Store.test"}, {"public_url": "https://store.test/"}),
     ],
 )
-def test_tls_this_machine_and_the_word_of_a_proxy_count(expected, headers, about):
+def test_tls_localhost_and_proxy_header_count_as_secure_transport(expected, headers, about):
     asked = {"scheme": "http", "peer_address": ELSEWHERE, "public_url": ""} | about
     assert is_secure(headers, **asked) is expected

@@ -1,4 +1,4 @@
-"""What botocore signs, the gateway recognises; what is altered afterwards, it does not."""
+"""The gateway accepts requests signed by botocore, unless they were altered afterwards."""
 
 import pytest
 from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth
@@ -62,7 +62,7 @@ def is_recognised(request, *, path, secret=SECRET):
 @pytest.mark.parametrize("signer", [S3SigV4Auth, S3SigV4QueryAuth])
 @pytest.mark.parametrize("query", QUERIES)
 @pytest.mark.parametrize("path", PATHS)
-def test_a_signature_of_botocore_is_recognised(signer, path, query):
+def test_botocore_signature_verifies_unless_request_is_altered(signer, path, query):
     request = signed(signer, path, query)
     assert is_recognised(request, path=path)
     assert not is_recognised(request, path=path, secret="another secret")

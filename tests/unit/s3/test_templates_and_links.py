@@ -1,4 +1,4 @@
-"""Policies from templates, and links that browsers leave alone."""
+"""Policy templates, and presigned URLs that browsers do not normalize."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from rs3gw.s3.core.policies.templates import TEMPLATES, describe, policy_text
 
 @pytest.mark.parametrize("kind", TEMPLATES)
 @pytest.mark.parametrize("bucket", ["", "photos"])
-def test_a_policy_of_a_template_is_valid_and_known_again(kind, bucket):
+def test_template_policy_is_valid_and_recognized(kind, bucket):
     text = policy_text(kind, bucket)
     parse_user_policy(text)
     assert describe(text) == f"{TEMPLATES[kind].label}: {bucket or 'all buckets'}"
@@ -17,7 +17,7 @@ def test_a_policy_of_a_template_is_valid_and_known_again(kind, bucket):
 
 
 @pytest.mark.parametrize("key", ["a/b", "..", "../../x", "./a", "a/.", "...", "a//b"])
-def test_no_browser_shortens_the_path_of_a_link(key):
+def test_presigned_url_path_has_no_dot_segments(key):
     signer = presigned_urls.Signer("KEY", "secret", "us-east-1", "http://node:9000")
     url = presigned_urls.presigned_url(
         signer=signer,

@@ -19,7 +19,7 @@ def encoded(size):
 
 
 @pytest.mark.parametrize("size", [1, BLOCK_BYTES, BLOCK_BYTES + 1, 3 * BLOCK_BYTES])
-def test_every_range_comes_back(size):
+def test_every_range_decodes_to_original_bytes(size):
     data, name, stored = encoded(size)
     assert len(stored) == blocks.stored_size(size)
     edges = {0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, size - 1, size}
@@ -29,7 +29,7 @@ def test_every_range_comes_back(size):
         assert b"".join(found) == data[start:end]
 
 
-def test_changed_swapped_and_missing_blocks_are_found():
+def test_changed_swapped_and_missing_blocks_are_detected():
     data, name, stored = encoded(2 * BLOCK_BYTES)
     first, second = stored[:FRAME_BYTES], stored[FRAME_BYTES:]
     for wrong in (b"xx" + stored[2:], second + first, first, b"", encoded(3 * BLOCK_BYTES)[2]):
@@ -39,7 +39,7 @@ def test_changed_swapped_and_missing_blocks_are_found():
         list(blocks.encode([data[1:]], name))
 
 
-def test_a_copy_goes_only_if_it_is_unused_or_back_on_a_disk():
+def test_remote_copy_is_deletable_only_if_unused_or_back_on_disk():
     assert may_delete([Use.UNUSED, Use.UNUSED])
     assert may_delete([Use.ON_MY_DISK, Use.ON_OTHER_DISKS])
     assert not may_delete([Use.UNUSED, Use.ON_OTHER_DISKS])
@@ -47,7 +47,7 @@ def test_a_copy_goes_only_if_it_is_unused_or_back_on_a_disk():
     assert not may_delete(["an answer of a later release"])
 
 
-def test_the_later_move_wins_whatever_the_clocks_say():
+def test_later_move_wins_despite_clock_skew():
     first = Attribute(TIER, Mark(1, "a", "A").to_json(), Stamp(1, 1, 900))
     second = Attribute(TIER, Mark(2).to_json(), Stamp(2, 1, 100))
     assert supersedes(second, first)

@@ -1,4 +1,4 @@
-"""Pages of uploads in groups, from lists that come in batches."""
+"""Paginating multipart uploads with common prefixes, from rows fetched in batches."""
 
 from types import SimpleNamespace
 
@@ -46,7 +46,7 @@ def fill(monkeypatch):
     return run
 
 
-def test_a_large_group_is_left_at_once(fill):
+def test_large_common_prefix_is_skipped_in_one_query(fill):
     uploads = Uploads([f"a/{number:04}" for number in range(1000)] + ["b"])
     page = fill(uploads, 10)
     assert page.common_prefixes == ["a/"]
@@ -55,7 +55,7 @@ def test_a_large_group_is_left_at_once(fill):
 
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 5])
-def test_pages_hold_every_key_and_group_once(fill, limit):
+def test_pages_list_every_upload_and_common_prefix_once(fill, limit):
     keys = ["a/1", "a/2", "a/3", "a/4", "b", "b", "c/1", "c/\U0010ffff", "d", "e/x/y"]
     uploads = Uploads(keys)
     found, groups, marker = [], [], ("", "")

@@ -1,4 +1,4 @@
-"""Sums of blocks are those of the bytes in them, however these arrived."""
+"""Block checksums match the blocks' bytes, however the input was chunked."""
 
 import random
 
@@ -25,7 +25,7 @@ def sums_of(data, rng):
 
 
 @pytest.mark.parametrize("size", [1, 15, 16, 17, 63, 64, 65, 127, 128, 129, 1000])
-def test_each_sum_is_that_of_its_block(small, size):
+def test_each_block_checksum_matches_its_block(small, size):
     rng = random.Random(size)
     data = rng.randbytes(size)
     found = sums_of(data, rng)
@@ -36,7 +36,7 @@ def test_each_sum_is_that_of_its_block(small, size):
     assert unpack(found.pack(), size + step) is None
 
 
-def test_a_part_lies_in_the_blocks_that_it_touches():
+def test_byte_range_maps_to_overlapping_blocks():
     sums = BlockSums(100, (1, 2, 3))
     assert list(sums.blocks(0, 1)) == [0]
     assert list(sums.blocks(99, 2)) == [0, 1]
@@ -45,11 +45,11 @@ def test_a_part_lies_in_the_blocks_that_it_touches():
 
 
 @pytest.mark.parametrize("data", [b"", b"1", bytes(8), bytes(9), bytes(16)])
-def test_what_cannot_be_sums_is_none(data):
+def test_unpack_returns_none_for_invalid_data(data):
     assert unpack(data, BLOCK_BYTES_MIN) is None
 
 
-def test_the_sums_of_the_largest_body_fit_beside_its_file():
+def test_block_checksums_of_largest_body_fit_in_xattr():
     block_bytes = BLOCK_BYTES_MIN
     while -(-5 * 2**30 // block_bytes) >= block_sums.BLOCKS_MAX:
         block_bytes *= 2

@@ -6,7 +6,7 @@ from rs3gw.storage.core.names import RESERVED_NAMES, check_bucket_name
 
 
 @pytest.mark.parametrize("name", ["abc", "my-bucket", "my.bucket.2", "1st", "a" * 63])
-def test_a_good_name_has_no_problem(name):
+def test_valid_bucket_name_is_accepted(name):
     assert check_bucket_name(name) == ""
 
 
@@ -30,5 +30,5 @@ def test_a_good_name_has_no_problem(name):
         *RESERVED_NAMES,
     ],
 )
-def test_a_bad_name_has_its_problem_told(name):
+def test_invalid_bucket_name_returns_reason(name):
     assert check_bucket_name(name)

@@ -1,4 +1,4 @@
-"""Sums of rows: what they are made of, and which damage they show."""
+"""Row checksums: their inputs, and the corruption that they detect."""
 
 import json
 
@@ -36,8 +36,8 @@ ROW = (
 WHOLE = (*ROW, *row_sums.of_row(ROW))
 
 
-def test_sums_stay_what_they_are():
-    """Finds: a change of what they are made of, which would make every stored row damaged."""
+def test_row_checksum_algorithm_is_stable():
+    """Changing the checksum inputs would make every stored row look corrupt."""
     assert row_sums.of_row(ROW) == (33804959861, 3313806495272749542)
 
 
@@ -51,31 +51,31 @@ def flipped(value):
 
 
 @pytest.mark.parametrize("place", range(1, len(WHOLE)))
-def test_a_bit_that_changes_in_any_value_is_seen(place):
+def test_flipped_bit_in_any_column_is_detected(place):
     assert row_sums.is_intact(WHOLE)
     rotten = [*WHOLE[:place], flipped(WHOLE[place]), *WHOLE[place + 1 :]]
     assert not row_sums.is_intact(rotten)
 
 
-def test_a_row_without_sums_is_taken_for_sound():
+def test_row_without_checksums_counts_as_intact():
     assert row_sums.is_intact((*ROW, None, None))
 
 
-def test_json_in_another_form_is_the_same_row():
+def test_json_formatting_does_not_affect_row_checksum():
     other = list(WHOLE)
     other[13] = json.dumps({"owner": "olga"}, separators=(",", ":"))
     other[14] = '{ "a" : "x: y, z" }'
     assert row_sums.is_intact(other)
 
 
-def test_json_has_the_order_and_the_numbers_of_postgresql():
+def test_json_dump_matches_postgresql_key_order_and_numbers():
     value = {"bb": 1.0, "a": [{"z": 1e16, "y": 0.5}], "é": True, "c": None}
     assert row_sums.dump(value) == (
         '{"a": [{"y": 0.5, "z": 10000000000000000}], "c": null, "bb": 1, "é": true}'
     )
 
 
-def test_a_wrong_mark_is_told_from_other_damage():
+def test_wrong_is_latest_flag_is_distinguished_from_other_corruption():
     unmarked = [*WHOLE[:20], False, *WHOLE[21:]]
     assert row_sums.has_wrong_mark(unmarked)
     assert not row_sums.has_wrong_mark(WHOLE)
