@@ -13,6 +13,7 @@ receiver recognises them.
 
 import contextlib
 import logging
+import math
 import random
 import threading
 from collections.abc import Callable, Collection, Sequence
@@ -43,7 +44,6 @@ from replication.log.core import lanes as core
 from replication.log.core.circuit_breaker import Permission
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
-from replication.log.event_log import LogEntry
 from replication.log.routes import route_of
 from replication.log.senders import Parcel, Retries, Route, Send, Sender
 from replication.log.transport import PeerSender
@@ -249,14 +249,21 @@ class BatchPipeline:
         lane, route, sender = self._lane, self._route, self._sender
         window = deliveries.window(self._leased.link)
         events_max = window.of(route.events_max)
-        retries = self._due_retries(max(1, events_max // 5), in_flight)
-        new_max = max(1, events_max - len(retries))
+        retries = self._due_retries(core.retries_per_batch(events_max), in_flight)
+        new_max = core.new_events_per_batch(events_max, len(retries))
         read = event_log.read_after(lane.shard, after, new_max)
         small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
         bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
         if self._is_to_region:
             bytes_max = throttling.batch_bytes(lane, None, bytes_max)
-        new = _fitting(read, route.head_start_seconds, small_bytes_max, bytes_max)
+        head_start = route.head_start_seconds
+        count = core.plan_batch(
+            [entry.event for entry in read],
+            small_bytes_max=small_bytes_max,
+            total_bytes_max=bytes_max,
+            newest_ms=(clock.now() - head_start) * 1000 if head_start else math.inf,
+        )
+        new = read[:count]
         if not new and not retries:
             return None
         selected = filter(None, map(route.select, new))
@@ -348,25 +355,6 @@ class BatchPipeline:
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
         return lanes.update_leased(lane, next_attempt_at=next_at)
-
-
-def _fitting(
-    read: Sequence[LogEntry], head_start_seconds: float, small_bytes_max: int, bytes_max: int
-) -> Sequence[LogEntry]:
-    """Return the first entries that are old enough and whose small bodies fit into a request.
-
-    Larger bodies do not count: streams send them.
-    """
-    newest_ms = (clock.now() - head_start_seconds) * 1000
-    total_bytes = 0
-    for count, entry in enumerate(read):
-        if head_start_seconds and entry.event.created_at_ms > newest_ms:
-            return read[:count]
-        size_bytes = entry.event.body_size_bytes
-        total_bytes += size_bytes if size_bytes <= small_bytes_max else 0
-        if count and total_bytes > bytes_max:
-            return read[:count]
-    return read
 
 
 def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool = False) -> int:

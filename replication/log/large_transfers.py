@@ -251,7 +251,7 @@ class _StreamTurn:
         """Return the first of these events that fit into one request and belong to one rule."""
         first = needed[0][1].rule
         same = [(row, parcel) for row, parcel in needed if parcel.rule == first]
-        count = core.plan_batch(
+        count = core.plan_transfer(
             [parcel.event.body_size_bytes for _, parcel in same],
             inline_max_bytes=traffic_classes.MEDIUM_BYTES_MAX,
             total_max_bytes=throttling.batch_bytes(self._lane, first, PORTION_BYTES_MAX),

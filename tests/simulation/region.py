@@ -169,6 +169,10 @@ class Region(World):
         for write in self.writes:
             if write.dot[0] == node.actor and not all(_has(other, write.dot) for other in others):
                 self.lost.add(write.dot)
+        # A value that was written again after a rejoin can be lost in the same way.
+        for dot, original in node.disk.rewritten.items():
+            if not all(_has(other, dot) for other in others):
+                self.lost.add(original)
         self.kill(name)
         self.trace(f"{name} has a new disk")
         self.count("new disk")

@@ -31,7 +31,15 @@ from replication.log.core.envelope import (
     encode_batch,
     encode_results,
 )
-from replication.log.core.lanes import RetryPlan, Sent, lane_back_off, plan_batch, settle
+from replication.log.core.lanes import (
+    RetryPlan,
+    Sent,
+    lane_back_off,
+    new_events_per_batch,
+    plan_batch,
+    retries_per_batch,
+    settle,
+)
 from replication.log.core.progress import CommonProgress, forgettable
 from replication.repair.core.returned_members import judge
 from rs3gw.common import hlc
@@ -41,6 +49,8 @@ from rs3gw.storage.core.siblings import Sibling, Stamp
 from tests.simulation.bucket_lives import deleted, merge_lives, visible
 
 BATCH_EVENTS_MAX = 8
+SMALL_BYTES_MAX = 16
+BATCH_BYTES_MAX = 32
 REQUEST_SECONDS = 0.5
 WRITE_SECONDS = 2.0
 SKEW_MAX_MS = 30_000
@@ -360,13 +370,17 @@ class Replica:
         is_busy = any(r.destination == peer and not r.is_push for r in self.requests.values())
         if is_busy or now < lane.next_at:
             return
-        due = [position for position, plan in lane.retry.items() if plan.next_at <= now][:4]
-        read = self.disk.log[lane.cursor : lane.cursor + BATCH_EVENTS_MAX]
-        count = plan_batch(
-            [event.body_size_bytes for event in read], inline_max_bytes=16, total_max_bytes=64
-        )
-        end = lane.cursor + count
-        positions = sorted(due) + list(range(lane.cursor + 1, end + 1))
+        due = [position for position, plan in lane.retry.items() if plan.next_at <= now]
+        due = due[: retries_per_batch(BATCH_EVENTS_MAX)]
+        read = self.disk.log[lane.cursor :][: new_events_per_batch(BATCH_EVENTS_MAX, len(due))]
+        count = plan_batch(read, small_bytes_max=SMALL_BYTES_MAX, total_bytes_max=BATCH_BYTES_MAX)
+        end, positions = lane.cursor + count, sorted(due)
+        for position, event in enumerate(read[:count], start=lane.cursor + 1):
+            if event.body_size_bytes <= SMALL_BYTES_MAX:
+                positions.append(position)
+            elif position not in self.gone():
+                # A stream sends it later, so the events after it may arrive first.
+                lane.retry.setdefault(position, RetryPlan(position, 0, now, "left to a stream"))
         positions = [position for position in positions if position not in self.gone()]
         if not positions:
             lane.cursor = end

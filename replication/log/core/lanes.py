@@ -1,13 +1,15 @@
-"""Decides what a lane does with the results of a batch.
+"""Decides what goes into a lane's batch, and what the lane does with the results.
 
 Every event that was sent is then delivered, to be retried, or parked; none is lost. The lane's
 position moves past all of them, so an event that failed never blocks the others.
 """
 
+import math
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from replication.core.events import ReplicationEvent
 from replication.core.failures import Cause, read
 from replication.log.core.envelope import ItemResult
 from replication.log.core.pacing import ATTEMPTS_MAX, back_off_seconds
@@ -57,11 +59,46 @@ class Settlement:
     parked: tuple[ParkPlan, ...]
 
 
-def plan_batch(sizes_bytes: Sequence[int], *, inline_max_bytes: int, total_max_bytes: int) -> int:
-    """Return how many of the next events fit into one request; at least one if there is any.
+def retries_per_batch(events_max: int) -> int:
+    """Return how many retries may share a batch with new events."""
+    return max(1, events_max // 5)
 
-    Small bodies share a request up to `total_max_bytes`. A large body ends the request, so that the
-    next events do not wait for it.
+
+def new_events_per_batch(events_max: int, retries: int) -> int:
+    return max(1, events_max - retries)
+
+
+def plan_batch(
+    events: Iterable[ReplicationEvent],
+    *,
+    small_bytes_max: int,
+    total_bytes_max: int,
+    newest_ms: float = math.inf,
+) -> int:
+    """Return how many of the next events of the log go into a lane's batch.
+
+    Args:
+        small_bytes_max: Larger bodies do not count, because streams send them.
+        total_bytes_max: Most bytes of small bodies; the first event always fits.
+        newest_ms: The batch ends before an event that was created after this time.
+    """
+    count = total_bytes = 0
+    for event in events:
+        size_bytes = event.body_size_bytes
+        total_bytes += size_bytes if size_bytes <= small_bytes_max else 0
+        if event.created_at_ms > newest_ms or (count and total_bytes > total_bytes_max):
+            break
+        count += 1
+    return count
+
+
+def plan_transfer(
+    sizes_bytes: Sequence[int], *, inline_max_bytes: int, total_max_bytes: int
+) -> int:
+    """Return how many of the next events a stream or a copy job sends at once; at least one.
+
+    Small bodies share a request up to `total_max_bytes`. A large body gets a request of its own, so
+    that the next events do not wait for it.
 
     Args:
         sizes_bytes: Body sizes of the next events, in log order.

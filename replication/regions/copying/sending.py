@@ -10,7 +10,7 @@ from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
 from replication.log import throttling
 from replication.log.core.envelope import ItemResult
-from replication.log.core.lanes import DELIVERED_CODES, plan_batch
+from replication.log.core.lanes import DELIVERED_CODES, plan_transfer
 from replication.log.entries import OBJECT_KINDS
 from replication.log.senders import Parcel, Sender
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
@@ -88,7 +88,7 @@ def _batches(parcels: Sequence[Parcel]) -> Iterator[Sequence[Parcel]]:
     start = 0
     while start < len(parcels):
         candidates = parcels[start : start + BATCH_EVENTS_MAX]
-        count = plan_batch(
+        count = plan_transfer(
             [parcel.event.body_size_bytes for parcel in candidates],
             inline_max_bytes=settings.RS3GW_INLINE_BODY_MAX_BYTES,
             total_max_bytes=BATCH_BYTES_MAX,

@@ -1,6 +1,7 @@
 """A lane loses nothing. Kills: dropped retries, silence taken for success, blocking failures."""
 
 import random
+from types import SimpleNamespace
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,6 +14,7 @@ from replication.log.core.lanes import (
     Sent,
     lane_back_off,
     plan_batch,
+    plan_transfer,
     settle,
 )
 from replication.log.core.pacing import ATTEMPTS_MAX, CAP_SECONDS, back_off_seconds
@@ -106,14 +108,27 @@ def test_waits_grow_to_a_cap_and_are_never_zero(attempt, seed):
 
 
 @given(st.lists(st.integers(0, 40), max_size=20))
-def test_batches_cover_the_log_and_keep_the_limit(sizes):
+def test_transfers_cover_all_events_within_the_size_limit(sizes):
     rest = list(sizes)
     while rest:
-        count = plan_batch(rest, inline_max_bytes=16, total_max_bytes=50)
+        count = plan_transfer(rest, inline_max_bytes=16, total_max_bytes=50)
         assert count >= 1
         batch, rest = rest[:count], rest[count:]
         assert sum(batch) <= 50
         assert all(size <= 16 for size in batch[:-1])
         if batch[-1] > 16:
             assert count == 1
-    assert plan_batch([], inline_max_bytes=16, total_max_bytes=50) == 0
+    assert plan_transfer([], inline_max_bytes=16, total_max_bytes=50) == 0
+
+
+@given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 10)), max_size=20), st.integers(0, 50))
+def test_batch_is_the_longest_prefix_within_the_limits_of_size_and_age(pairs, total_bytes_max):
+    events = [SimpleNamespace(body_size_bytes=size, created_at_ms=at) for size, at in pairs]
+
+    def fits(batch):
+        small_bytes = sum(size for size, _ in batch if size <= 16)
+        is_old_enough = all(at <= 9 for _, at in batch)
+        return is_old_enough and (len(batch) <= 1 or small_bytes <= total_bytes_max)
+
+    count = plan_batch(events, small_bytes_max=16, total_bytes_max=total_bytes_max, newest_ms=9)
+    assert count == max(end for end in range(len(pairs) + 1) if fits(pairs[:end]))
