@@ -36,6 +36,13 @@ SHARED_SETTINGS = {
 }
 UNSPECIFIED_HOSTS = frozenset({"0.0.0.0", "[::]", ""})  # noqa: S104  (compared, not bound)
 
+WRITE_MODES = {mode.value: mode for mode in ReplicationMode}
+
+
+def default_write_mode() -> ReplicationMode:
+    """Return the write mode of buckets that set none."""
+    return WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
+
 
 @lru_cache(maxsize=1)
 def cluster_config() -> ClusterConfig:

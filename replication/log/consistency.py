@@ -7,6 +7,7 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.conf import WRITE_MODES
 from cluster.core.config import ReplicationMode
 from replication.log import bucket_state, engine, registers
 from replication.log.core.consistency import (
@@ -52,7 +53,7 @@ def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
 
 def write_mode(bucket: Bucket) -> ReplicationMode:
     """Return who must confirm a write to a bucket now."""
-    wanted, default = of(bucket), engine.MODES[settings.RS3GW_REPLICATION_MODE]
+    wanted, default = of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
     if wanted.degrade_after_seconds:
         return effective_write(wanted, default, silences_seconds())
     return wanted.write or default

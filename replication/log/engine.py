@@ -7,6 +7,7 @@ from datetime import timedelta
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import event_log, links
@@ -25,7 +26,6 @@ from rs3gw.storage.core.siblings import Dot, Newer
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
 MEMBERS_WAIT_SECONDS = 3.0
-MODES = {mode.value: mode for mode in ReplicationMode}
 
 Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
 
@@ -43,10 +43,6 @@ class EngineStats:
     events_replicated: int
     events_pending: int
     avg_replication_lag: timedelta
-
-
-def default_mode() -> ReplicationMode:
-    return MODES[settings.RS3GW_REPLICATION_MODE]
 
 
 def needed_acks(mode: ReplicationMode) -> int:
@@ -92,7 +88,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
             "This node is joining and is still copying data from the others. "
             f"{now.own.waits_because} Nothing was stored. Retry on another node."
         )
-    mode = mode or default_mode()
+    mode = mode or default_write_mode()
     if mode == ReplicationMode.ASYNCHRONOUS:
         return
     routable = _reachable()
@@ -129,7 +125,7 @@ def complete(
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
             deliver it.
     """
-    mode = mode or default_mode()
+    mode = mode or default_write_mode()
     request_ids.note_write(event.actor, event.seq)
     waits = mode != ReplicationMode.ASYNCHRONOUS
     if not waits or not cluster_selectors.registered_peers():

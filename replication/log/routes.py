@@ -2,9 +2,9 @@
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log import progress
-from replication.log.engine import default_mode
 from replication.log.event_log import LogEntry
 from replication.log.senders import Parcel, Route
 from replication.log.transport import PeerSender
@@ -30,7 +30,7 @@ def route_of(lane: Lane) -> Route | None:
         event = entry.event
         return None if event.origin_node == node_id or node_id in event.via else Parcel(entry)
 
-    is_async = default_mode() == ReplicationMode.ASYNCHRONOUS
+    is_async = default_write_mode() == ReplicationMode.ASYNCHRONOUS
     return Route(
         lambda: PeerSender(cluster_transport.client(node)),
         select,

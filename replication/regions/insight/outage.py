@@ -8,8 +8,8 @@ from django.conf import settings
 from django.db.models import Sum
 
 from cluster import selectors as cluster_selectors
+from cluster.conf import default_write_mode
 from replication.log import consistency, placement, selectors
-from replication.log.engine import default_mode
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane, MemberFrontier, ReplicationEventRecord
 from replication.regions.core.outage import (
@@ -109,7 +109,7 @@ def _bucket_facts(bucket: Bucket) -> BucketFacts:
     modes = consistency.of(bucket)
     return BucketFacts(
         name=bucket.name,
-        mode=modes.write or default_mode(),
+        mode=modes.write or default_write_mode(),
         degrade_after_seconds=modes.degrade_after_seconds,
     )
 
