@@ -1,4 +1,4 @@
-"""What was set up for one account's bucket never serves another account's bucket of that name."""
+"""Settings for one account's bucket never apply to another account's bucket of that name."""
 
 from inspect import getclosurevars
 
@@ -86,7 +86,7 @@ def rule(regions):
     return save_rule("first")
 
 
-def test_a_rule_sends_the_waiting_changes_of_its_owner_and_none_of_the_next(rule):
+def test_rule_sends_only_changes_of_its_own_bucket_owner(rule):
     put(pass_to("bob"), "of-bob")
     assert (sent(), in_effect()) == ({"of-alice": "first"}, [])
     save_rule("second", destination_bucket="elsewhere", priority=9)
@@ -95,7 +95,7 @@ def test_a_rule_sends_the_waiting_changes_of_its_owner_and_none_of_the_next(rule
     assert (sent()["again"], in_effect()) == ("first", ["first"])
 
 
-def test_a_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it(regions):
+def test_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it(regions):
     put(create("alice"), "earlier")
     delete()
     save_rule("early")
@@ -105,7 +105,7 @@ def test_a_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it
     assert sent() == {"first": "early"}
 
 
-def test_a_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
+def test_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
     hidden = create("bob")
     put(hidden, "of-bob")
     earlier = Stamp(hidden.create_actor + 256, 1, hidden.create_hlc - 1)
@@ -129,7 +129,7 @@ def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(
     assert sent() == {"of-alice": "first"}
 
 
-def test_the_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule):
+def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule):
     pass_to("bob")
     region_writes.delete_rule(rule=rule)
     new = save_rule("first", destination_bucket="elsewhere")
@@ -137,7 +137,7 @@ def test_the_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(r
         rule_history.restore_rule(new, rule_history.rule_revisions(new)[-1].name, author="ann")
 
 
-def test_a_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule):
+def test_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule):
     value = {k: v for k, v in registers.read("rule", "first").items() if not k.startswith("owner")}
     put(pass_to("bob"), "of-bob")
     put_register(scope="rule", name="old", value=value | {"priority": 9})
@@ -146,7 +146,7 @@ def test_a_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(ru
     assert sent() == {"of-alice": "old"}
 
 
-def test_a_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_name(regions):
+def test_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_name(regions):
     account = users.create_user(user_id="alice")
     put(create("alice"), "of-first-alice")
     save_rule("first")
@@ -160,7 +160,7 @@ def test_a_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_na
 
 
 @pytest.mark.parametrize("kind", ["empty", "verify"])
-def test_a_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
+def test_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
     job = controls.start(Order(kind=kind, bucket=NAME, region=WEST * (kind == "verify")), "test")
     pass_to("bob")
     turns.work_on_all([job])
@@ -168,14 +168,14 @@ def test_a_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind)
     assert job.last_error.startswith("The bucket photos of alice was deleted, and another account")
 
 
-def test_a_paused_job_of_the_former_owner_does_not_keep_the_next_one_from_starting_it(rule):
+def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
     order = Order(kind="empty", bucket=NAME)
     controls.pause(controls.start(order, "test"), author="ann")
     pass_to("bob")
     assert controls.start(order, "test").state == "running"
 
 
-def test_a_bandwidth_limit_and_an_offer_of_read_through_apply_to_one_owner(rule):
+def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
     bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
     allowed_buckets.save(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):
@@ -200,7 +200,7 @@ def test_read_through_serves_only_a_bucket_of_the_same_owner(
     assert (entry is not None) == is_served
 
 
-def test_held_deletes_of_the_former_owner_do_not_hold_those_of_the_next(rule, settings):
+def test_former_owners_delete_hold_does_not_affect_next_owner(rule, settings):
     def held_of(bucket, count):
         held_deletes.put_delete_guard(bucket, {"count": 1, "percent": 0}, author="ann")
         keys = [put(bucket, f"k{number}").key for number in range(count)]
@@ -223,7 +223,7 @@ def test_held_deletes_of_the_former_owner_do_not_hold_those_of_the_next(rule, se
     ("owner", "status", "label"),
     [("", "deleted", "Bucket deleted"), ("bob", "other_owner", "Bucket has another owner")],
 )
-def test_a_rule_without_its_bucket_is_shown_as_such_and_stops_nothing(
+def test_rule_of_deleted_bucket_is_flagged_and_blocks_nothing(
     rule, admin_client, owner, status, label
 ):
     delete()
@@ -242,7 +242,7 @@ def test_a_rule_without_its_bucket_is_shown_as_such_and_stops_nothing(
     assert not BucketReplicationConfig.objects.exists()
 
 
-def test_a_plan_warns_of_what_the_file_sets_up_for_a_former_owner(rule, admin_client):
+def test_config_plan_warns_about_settings_of_former_owner(rule, admin_client):
     for account in ("alice", "bob"):
         users.ensure_account(account)
     bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)

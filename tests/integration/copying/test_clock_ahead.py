@@ -50,7 +50,7 @@ def has_arrived(regions):
         return "early" in texts("photos")
 
 
-def test_a_change_arrives_when_its_time_has_come(regions, write_ahead, set_clock):
+def test_future_dated_change_arrives_once_clock_catches_up(regions, write_ahead, set_clock):
     write_ahead(90)
     set_clock(30)
     assert not tasks.sweep()
@@ -61,7 +61,7 @@ def test_a_change_arrives_when_its_time_has_come(regions, write_ahead, set_clock
     assert tasks.sweep()
 
 
-def test_a_change_that_is_a_year_ahead_is_tried_once_a_day(regions, write_ahead, set_clock):
+def test_change_dated_a_year_ahead_is_retried_daily(regions, write_ahead, set_clock):
     write_ahead(365 * DAY_SECONDS)
     regions.requests.clear()
     for hours in (1, 23, 25, 26, 48):
@@ -71,7 +71,7 @@ def test_a_change_that_is_a_year_ahead_is_tried_once_a_day(regions, write_ahead,
     assert Delivery.objects.get().state == "parked"
 
 
-def test_a_change_that_an_earlier_release_parked_arrives(regions, write_ahead, set_clock):
+def test_change_parked_by_earlier_release_is_retried(regions, write_ahead, set_clock):
     write_ahead(90)
     Delivery.objects.update(next_attempt_at=None)
     set_clock(62)
@@ -96,5 +96,5 @@ def test_setting_the_senders_clock_back_does_not_delay_a_change(regions, write_a
     [(refusal_message(90_000), 61), (refusal_message(20_000), 11), ("", 60)],
     ids=["same-limit", "lower-limit", "no-figure"],
 )
-def test_the_wait_follows_from_the_refusal(message, seconds):
+def test_retry_delay_is_derived_from_clock_skew_message(message, seconds):
     assert wait_seconds(message, skew_max_seconds=30) == seconds

@@ -1,4 +1,4 @@
-"""Jobs that copy a bucket to another region, compare it with its copy, and mend that."""
+"""Jobs that copy a bucket to another region, verify the copy, and repair it."""
 
 import pytest
 
@@ -18,7 +18,7 @@ from tests.integration.copying.regions import WEST, deliver, put, texts
 ALL = {f"k{number}": f"text {number}" for number in range(5)}
 
 
-def test_a_new_rule_copies_what_the_log_has_forgotten(regions, west, old, finish):
+def test_new_rule_backfills_objects_trimmed_from_log(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     job = finish("backfill:out")
     assert (job.state, job.last_error, job.sent_objects) == ("done", "", 5)
@@ -26,7 +26,7 @@ def test_a_new_rule_copies_what_the_log_has_forgotten(regions, west, old, finish
         assert texts("photos") == ALL
 
 
-def test_what_is_there_is_not_sent_again(regions, west, old, finish):
+def test_backfill_skips_objects_already_at_destination(regions, west, old, finish):
     rule = {"name": "out", "bucket": "photos", "region": west}
     region_writes.save_rule(**rule)
     finish("backfill:out")
@@ -39,7 +39,7 @@ def test_what_is_there_is_not_sent_again(regions, west, old, finish):
     assert regions.requests == ["/_cluster/events", "/_cluster/copies"]
 
 
-def test_copies_keep_their_dots_and_bring_their_changes(regions, west, old, finish):
+def test_backfill_preserves_version_identity_tags_and_settings(regions, west, old, finish):
     object_writes.set_attribute(
         bucket=old, key="k1", version_id=None, name=TAGGING, value=lambda _: {"a": "1"}
     )
@@ -64,7 +64,7 @@ def index():
     return list(ObjectVersion.objects.order_by("key").values_list("key", "actor", "seq"))
 
 
-def test_a_copy_that_has_newer_writes_keeps_them(regions, west, old, finish):
+def test_verify_keeps_newer_writes_at_destination(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     with regions.at(WEST):
@@ -80,7 +80,7 @@ def verify(finish, *, repairs=False):
     return finish(controls.start(order, "asked for", author="olga").name)
 
 
-def test_what_was_lost_there_is_found_and_brought_back(regions, west, old, finish):
+def test_verify_detects_and_repairs_object_lost_at_destination(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     with regions.at(WEST):
@@ -97,7 +97,7 @@ def test_what_was_lost_there_is_found_and_brought_back(regions, west, old, finis
     assert verify(finish).differing == 0
 
 
-def test_what_is_long_deleted_here_goes_there_as_well(regions, west, old, finish):
+def test_repair_deletes_copy_of_object_purged_at_source(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     ObjectVersion.objects.filter(key="k4").delete()
@@ -110,7 +110,7 @@ def test_what_is_long_deleted_here_goes_there_as_well(regions, west, old, finish
     assert verify(finish).differing == 0
 
 
-def test_what_another_bucket_sends_to_the_same_copy_stays(regions, west, old, finish):
+def test_repair_keeps_objects_from_another_source_bucket(regions, west, old, finish):
     films = bucket_writes.create_bucket(name="films")
     put(films, "f", "film")
     for name in ("photos", "films"):
@@ -121,7 +121,7 @@ def test_what_another_bucket_sends_to_the_same_copy_stays(regions, west, old, fi
         assert texts("all") == {**ALL, "f": "film"}
 
 
-def test_a_bucket_that_shows_nothing_deletes_nothing(regions, west, old, finish):
+def test_repair_from_empty_source_deletes_nothing(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     ObjectVersion.objects.all().delete()
@@ -131,7 +131,7 @@ def test_a_bucket_that_shows_nothing_deletes_nothing(regions, west, old, finish)
     assert deliver(WEST) == []
 
 
-def test_a_job_goes_on_where_another_node_left_it(regions, west, old, finish, monkeypatch):
+def test_copy_job_saves_its_cursor_when_interrupted(regions, west, old, finish, monkeypatch):
     monkeypatch.setattr(walk, "PAGE_ROWS", 2)
     region_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
@@ -165,7 +165,7 @@ def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
         controls.cancel(job, author="olga")
 
 
-def test_a_region_that_is_down_is_waited_for(regions, west, old, finish):
+def test_copy_job_waits_for_unreachable_region(regions, west, old, finish):
     regions.is_down = True
     region_writes.save_rule(name="out", bucket="photos", region=west)
     job = finish("backfill:out")
@@ -174,7 +174,7 @@ def test_a_region_that_is_down_is_waited_for(regions, west, old, finish):
     assert finish("backfill:out").state == "done"
 
 
-def test_a_region_that_missed_too_much_gets_a_new_copy(regions, west, old, finish):
+def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     lanes.ensure_lanes()
@@ -188,7 +188,7 @@ def test_a_region_that_missed_too_much_gets_a_new_copy(regions, west, old, finis
         assert "missed" in texts("photos")
 
 
-def test_copies_are_compared_from_time_to_time(regions, west, old, finish, settings):
+def test_copies_are_verified_periodically(regions, west, old, finish, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
@@ -200,7 +200,7 @@ def test_copies_are_compared_from_time_to_time(regions, west, old, finish, setti
     assert {link.evidence.is_equal for link in canaries.links()} == {True}
 
 
-def test_a_copy_under_other_names_is_compared_too(regions, west, old, finish):
+def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, finish):
     put(old, "raw/1", "one")
     step = {"kind": "prefix", "from": "raw/", "to": "kept/"}
     region_writes.save_rule(
@@ -220,7 +220,7 @@ def test_a_copy_under_other_names_is_compared_too(regions, west, old, finish):
         assert texts("copies") == {"kept/1": "one"}
 
 
-def test_only_what_comes_later_is_sent_when_that_was_asked_for(regions, west, old, finish):
+def test_rule_without_copies_existing_sends_only_new_objects(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=False)
     put(old, "later")
     assert finish("backfill:out").sent_objects == 1

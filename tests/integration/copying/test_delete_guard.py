@@ -1,4 +1,4 @@
-"""Deletes of another region that are too many wait for a person, and nothing else does."""
+"""Mass deletes from another region wait for an operator; other changes do not."""
 
 import pytest
 
@@ -26,14 +26,14 @@ def delete(bucket, *keys):
         object_writes.delete_object(bucket=bucket, key=key)
 
 
-def test_a_few_deletes_pass(regions, paired):
+def test_deletes_below_threshold_are_applied(regions, paired):
     delete(paired, "k0", "k1")
     assert deliver(WEST) == ["applied", "applied"]
     with regions.at(WEST):
         assert sorted(texts("photos")) == ["k2", "k3", "k4"]
 
 
-def test_too_many_are_held_and_the_rest_goes_on(regions, paired):
+def test_deletes_above_threshold_are_held_while_writes_continue(regions, paired):
     put(paired, "new")
     delete(paired, "k0", "k1", "k2")
     put(paired, "newer")
@@ -44,7 +44,7 @@ def test_too_many_are_held_and_the_rest_goes_on(regions, paired):
         assert (hold.state, hold.held, hold.sample) == ("held", 3, ["k0", "k1", "k2"])
 
 
-def test_released_deletes_happen_and_what_follows_passes(regions, paired):
+def test_released_deletes_and_later_ones_are_applied(regions, paired):
     delete(paired, "k0", "k1", "k2")
     deliver(WEST)
     delete(paired, "k3")
@@ -79,7 +79,7 @@ def test_rejected_deletes_bring_the_objects_back(regions, paired):
         assert len(texts("photos")) == 5
 
 
-def test_a_bucket_may_believe_more(regions, paired):
+def test_bucket_can_raise_delete_guard_threshold(regions, paired):
     with regions.at(WEST):
         copy = Bucket.objects.get(name="photos")
         assert held_deletes.put_delete_guard(copy, {"count": 10}, author="olga") == {"count": 10}
@@ -92,7 +92,7 @@ def test_a_bucket_may_believe_more(regions, paired):
         assert not DeleteHold.objects.filter(state="held").exists()
 
 
-def test_what_comes_and_goes_within_the_window_is_not_counted(regions, paired):
+def test_objects_created_and_deleted_within_window_are_not_counted(regions, paired):
     delete(paired, "k0")
     deliver(WEST)
     for number in range(5):
@@ -104,7 +104,7 @@ def test_what_comes_and_goes_within_the_window_is_not_counted(regions, paired):
         assert len(texts("photos")) == 4
 
 
-def test_every_node_hears_of_held_deletes_and_may_decide(regions, paired):
+def test_delete_hold_is_replicated_and_any_node_can_decide(regions, paired):
     delete(paired, "k0", "k1", "k2")
     deliver(WEST)
     with regions.at(WEST):

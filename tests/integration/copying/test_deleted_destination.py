@@ -1,4 +1,4 @@
-"""A destination bucket is deleted, and perhaps made again."""
+"""A destination bucket is deleted, and perhaps recreated."""
 
 import pytest
 
@@ -48,7 +48,7 @@ def run(finish):
     return job
 
 
-def test_a_new_rule_fills_a_copy_that_was_deleted(regions, west, photos, finish, run):
+def test_new_rule_refills_deleted_destination(regions, west, photos, finish, run):
     region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
     region_writes.save_rule(name="again", bucket="photos", region=west)
     job = finish("backfill:again")
@@ -59,7 +59,7 @@ def test_a_new_rule_fills_a_copy_that_was_deleted(regions, west, photos, finish,
         assert find_entry(get_bucket("photos"), "b").headers.tags == {"tier": "hot"}
 
 
-def test_a_fail_over_misses_and_sends_what_was_deleted_with_the_copy(regions, photos, run):
+def test_failover_resync_restores_objects_of_deleted_destination(regions, photos, run):
     put(photos, "c")
     deliver(WEST)
     assert run("resync", options={"failover": 0}, is_dry_run=True).differing == 2
@@ -68,7 +68,7 @@ def test_a_fail_over_misses_and_sends_what_was_deleted_with_the_copy(regions, ph
         assert texts("photos") == ALL | {"c": "x"}
 
 
-def test_members_fill_the_deleted_copy_too(regions, photos, run):
+def test_refill_of_deleted_destination_reaches_its_members(regions, photos, run):
     with regions.at(WEST):
         tombstones = list(ObjectVersion.objects.all())
         position = event_log.last_position(0)
@@ -85,7 +85,7 @@ def test_members_fill_the_deleted_copy_too(regions, photos, run):
         assert texts("photos") == ALL
 
 
-def test_a_copy_that_is_made_again_gets_the_settings_that_any_own_bucket_gets(regions, photos, run):
+def test_recreated_destination_gets_same_settings_as_any_own_bucket(regions, photos, run):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos")
     job = run("verify")
@@ -97,7 +97,7 @@ def test_a_copy_that_is_made_again_gets_the_settings_that_any_own_bucket_gets(re
         assert settings == {"versioning": "Enabled", "tagging": "{}"}
 
 
-def test_a_copy_that_is_made_again_as_a_vault_locks_what_arrives(regions, photos, run):
+def test_recreated_destination_applies_its_default_retention(regions, photos, run):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos")
         configure("photos", DEFAULT)
@@ -109,7 +109,7 @@ def test_a_copy_that_is_made_again_as_a_vault_locks_what_arrives(regions, photos
         assert [lock.get("mode") for lock in locks] == ["GOVERNANCE"] * 3
 
 
-def test_a_version_does_not_return_without_its_bytes(regions, photos, run, monkeypatch):
+def test_version_is_not_restored_without_its_body(regions, photos, run, monkeypatch):
     monkeypatch.setattr("replication.regions.copying.sending.RETRY_SECONDS", 0)
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos")

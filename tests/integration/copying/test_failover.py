@@ -137,7 +137,7 @@ def pass_seconds(monkeypatch, seconds):
     monkeypatch.setattr(clock, "now_ms", lambda: int(1000 * then))
 
 
-def test_a_planned_failover_and_the_way_back_lose_nothing(holding):
+def test_planned_failover_and_failback_lose_nothing(holding):
     holding.settle()
     assert holding.rules_on() == {EAST: [False], WEST: [True]}
     assert holding.write(WEST, "there")
@@ -151,7 +151,7 @@ def test_a_planned_failover_and_the_way_back_lose_nothing(holding):
     assert AuditEntry.objects.filter(who=f"region {WEST}").exists()
 
 
-def test_a_write_that_the_queue_missed_is_shown_and_then_copied(sites):
+def test_write_missed_by_lane_is_reported_and_copied_during_failover(sites):
     sites.write(EAST, "missed")
     Lane.objects.update(cursor=10**6)
     with sites.at(WEST):
@@ -164,7 +164,7 @@ def test_a_write_that_the_queue_missed_is_shown_and_then_copied(sites):
     assert sites.keys() == {"first", "missed"}
 
 
-def test_the_old_site_takes_writes_again_if_it_cannot_drain_in_time(holding, monkeypatch):
+def test_old_site_accepts_writes_again_after_drain_timeout(holding, monkeypatch):
     holding.regions.is_down = True
     with monkeypatch.context() as later:
         pass_seconds(later, 121)
@@ -177,7 +177,7 @@ def test_the_old_site_takes_writes_again_if_it_cannot_drain_in_time(holding, mon
     assert holding.rules_on() == {EAST: [True], WEST: []}
 
 
-def test_a_drained_site_stays_held_because_the_other_may_have_taken_over(holding, monkeypatch):
+def test_drained_site_keeps_refusing_writes_while_other_is_unreachable(holding, monkeypatch):
     holding.work(EAST)
     holding.work(EAST)
     holding.regions.is_down = True
@@ -188,7 +188,7 @@ def test_a_drained_site_stays_held_because_the_other_may_have_taken_over(holding
     assert holding.writable() == [WEST]
 
 
-def test_a_node_that_does_not_report_keeps_the_site_from_being_drained(holding, monkeypatch):
+def test_unresponsive_node_keeps_site_from_being_drained(holding, monkeypatch):
     silent = replace(cluster.self_info(), node_id="node-2", state="failed")
     deliver(WEST)
     monkeypatch.setattr(cluster, "peers", lambda: [silent])
@@ -196,7 +196,7 @@ def test_a_node_that_does_not_report_keeps_the_site_from_being_drained(holding, 
     assert phase() is Phase.HOLDING
 
 
-def test_the_loss_is_counted_first_and_late_writes_follow(sites, monkeypatch):
+def test_forced_failover_estimates_loss_and_delivers_late_writes(sites, monkeypatch):
     sites.write(EAST, "reported")
     sites.work(WEST)
     sites.regions.is_down = True
@@ -219,7 +219,7 @@ def test_the_loss_is_counted_first_and_late_writes_follow(sites, monkeypatch):
 
 
 @pytest.mark.parametrize("later", OTHER)
-def test_if_both_sites_promote_themselves_the_later_one_stays(sites, later):
+def test_later_promotion_wins_when_both_sites_promote_themselves(sites, later):
     sites.regions.is_down = True
     for site in (OTHER[later], later):
         sites.promote(site, force=True)
@@ -240,7 +240,7 @@ def test_earlier_deletes_in_the_copy_do_not_reach_the_originals(sites):
 
 
 @pytest.mark.parametrize("ends_agreement", [True, False])
-def test_both_sites_can_take_writes_again(holding, ends_agreement):
+def test_both_sites_accept_writes_after_release_or_end_of_agreement(holding, ends_agreement):
     holding.settle()
     if ends_agreement:
         holding.share(EAST, [])
@@ -251,7 +251,7 @@ def test_both_sites_can_take_writes_again(holding, ends_agreement):
     assert holding.rules_on() == {EAST: [True], WEST: [True]}
 
 
-def test_what_cannot_be_done_is_refused(sites, west, monkeypatch):
+def test_invalid_failover_requests_are_rejected(sites, west, monkeypatch):
     with pytest.raises(CommandError, match=f"ask a node of {WEST}"):
         call_command("failover", "promote", WEST)
     with pytest.raises(CommandError, match="Add --yes"):
@@ -283,7 +283,7 @@ def copy_and_delete(sites, west, name, *, next_owner=""):
 
 
 @pytest.mark.parametrize("force", [True, False])
-def test_deleted_buckets_are_named_and_the_others_fail_over(sites, west, force):
+def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
     copy_and_delete(sites, west, "deleted")
     copy_and_delete(sites, west, "taken", next_owner="bob")
     sites.regions.is_down = force
@@ -299,7 +299,7 @@ def test_deleted_buckets_are_named_and_the_others_fail_over(sites, west, force):
             actions.promote(EAST, buckets=["deleted"], force=True, author="admin")
 
 
-def test_a_hold_returns_with_its_owners_bucket_and_spares_another_owners(sites, west):
+def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
     bucket = bucket_writes.create_bucket(name="empty", owner="alice")
     region_writes.save_rule(name="empty", bucket="empty", region=west)
     sites.work(EAST)
@@ -314,14 +314,14 @@ def test_a_hold_returns_with_its_owners_bucket_and_spares_another_owners(sites, 
 
 
 @pytest.mark.parametrize("name_there", ["unrelated", "rs3gw-drill-1"])
-def test_a_decision_that_pairs_a_bucket_with_another_than_its_copy_is_ignored(sites, name_there):
+def test_failover_decision_with_wrong_bucket_pair_is_ignored(sites, name_there):
     wrong = Decision(bucket=name_there, other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
     with sites.at(WEST):
         exchange.ask(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
     assert sites.writable() == [EAST, WEST]
 
 
-def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(sites):
+def test_failover_decisions_require_shared_bucket_and_agreement(sites):
     bucket_writes.create_bucket(name="private")
     valid = Decision(bucket="copies", other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
 
@@ -341,7 +341,7 @@ def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(site
     assert not decisions.by_region()
 
 
-def test_a_bucket_of_which_nothing_has_arrived_is_not_copied_back(sites, west):
+def test_failover_is_refused_for_bucket_with_no_replicated_data(sites, west):
     for site in OTHER:
         with sites.at(site):
             bucket_writes.create_bucket(name="other")
@@ -354,7 +354,7 @@ def test_a_bucket_of_which_nothing_has_arrived_is_not_copied_back(sites, west):
         sites.promote(WEST, force=True)
 
 
-def test_read_through_is_turned_round_and_offered_after_the_commit(
+def test_read_through_is_reversed_and_offered_after_commit(
     sites, monkeypatch, django_capture_on_commit_callbacks
 ):
     offered = []
@@ -366,7 +366,7 @@ def test_read_through_is_turned_round_and_offered_after_the_commit(
     assert [(rule.region, rule.target_bucket) for rule in offered] == [(EAST, "photos")]
 
 
-def test_a_change_that_a_lane_has_set_aside_is_counted_once(sites):
+def test_change_awaiting_retry_is_counted_once_in_failover_plan(sites):
     sites.write(EAST, "large")
     event, lane = ReplicationEventRecord.objects.get(key="large"), Lane.objects.get()
     Delivery.objects.create(lane=lane, event=event, state="retry", created_at=clock.utcnow())
@@ -377,7 +377,7 @@ def test_a_change_that_a_lane_has_set_aside_is_counted_once(sites):
         assert (row.missing_changes, row.missing_bytes) == (1, 1)
 
 
-def test_only_admins_switch_and_operators_may_practise(sites, client):
+def test_only_admins_can_fail_over_and_operators_can_run_drills(sites, client):
     pages = f"/admin/failover/{WEST}"
     client.force_login(people.make_person(username="viewer", role="viewer"))
     assert "photos" in client.get("/admin/failover/").text
@@ -396,7 +396,7 @@ def test_only_admins_switch_and_operators_may_practise(sites, client):
     assert phase() is Phase.CANCELLED
 
 
-def test_a_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeypatch):
+def test_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeypatch):
     client.force_login(people.make_person(username="operator", role="operator"))
     assert client.put("/api/drills/schedule", {"interval_seconds": 5}, JSON).status_code == 400
     wanted = {"configuration": {"drills": {WEST: {"interval_seconds": 3600}}}}
@@ -414,13 +414,13 @@ def test_a_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeyp
     assert len(drills.history()) == 2
 
 
-def test_a_drill_whose_worker_was_restarted_fails(sites):
+def test_drill_whose_worker_was_restarted_fails(sites):
     drills.save(replace(drills.start(WEST, author="admin"), steps=["first"]))
     worker.run_drills(WEST)
     assert "was stopped" in drills.latest()[WEST].problem
 
 
-def test_a_new_rule_does_not_send_other_buckets_again(sites, west):
+def test_new_rule_does_not_send_other_buckets_again(sites, west):
     bucket_writes.create_bucket(name="new")
     deliver(WEST)
     region_writes.save_rule(name="new", bucket="new", region=west)

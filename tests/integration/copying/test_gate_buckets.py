@@ -93,7 +93,7 @@ def test_another_accounts_bucket_is_refused_and_other_buckets_arrive(regions, al
         assert refusals() == {(name, "alice", "not_allowed")}
 
 
-def test_a_deleted_copy_does_not_return_in_place_of_another_accounts_bucket(regions, alices):
+def test_deleted_copy_does_not_return_in_place_of_another_accounts_bucket(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
     with regions.at(WEST):
@@ -105,7 +105,7 @@ def test_a_deleted_copy_does_not_return_in_place_of_another_accounts_bucket(regi
         assert texts("photos") == {"old": "of bob"}
 
 
-def test_a_copy_gets_a_name_that_another_account_has_given_up(regions):
+def test_copy_can_use_name_released_by_another_account(regions):
     with regions.at(WEST):
         create("photos", "bob")
     put(create("photos", "alice"), "a")
@@ -128,7 +128,7 @@ def test_of_two_accounts_in_one_batch_only_the_first_gets_a_free_name(regions, a
 
 
 @pytest.mark.parametrize("name", ["photos--at-20260101-1200", "xn--photos"])
-def test_a_reserved_name_is_refused(regions, alices, name):
+def test_reserved_name_is_refused(regions, alices, name):
     events = [replace(entry.event, bucket=name) for entry in event_log.read_after(0, 0, 9)]
     events = [event for event in events if event.bucket_incarnation]
     records = bucket_records({str(alices.incarnation)})
@@ -144,7 +144,7 @@ def test_a_reserved_name_is_refused(regions, alices, name):
         assert not Bucket.objects.exists()
 
 
-def test_an_own_bucket_takes_objects_and_keeps_its_access_settings(regions, alices):
+def test_same_account_bucket_accepts_objects_and_keeps_access_settings(regions, alices):
     with regions.at(WEST):
         before = create("payroll", "alice", public_access_block=BLOCK)
     put_public(alices, "report")
@@ -159,7 +159,7 @@ def test_an_own_bucket_takes_objects_and_keeps_its_access_settings(regions, alic
         assert refusals() == {("payroll", "alice", "settings_stay")}
 
 
-def test_a_second_source_does_not_change_the_policy_of_a_copy(regions, alices):
+def test_second_source_does_not_change_the_policy_of_a_copy(regions, alices):
     create("payroll", "alice")
     copy_to(WEST, "payroll", "payroll")
     deliver(WEST)
@@ -171,7 +171,7 @@ def test_a_second_source_does_not_change_the_policy_of_a_copy(regions, alices):
         assert texts("payroll") == {"a": "x"}
 
 
-def test_a_copy_follows_the_policy_of_its_source_but_not_the_other_way_round(regions, alices):
+def test_policy_replicates_from_source_to_copy_but_not_back(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
     assert ask("photos", "").takes_access_settings
@@ -184,7 +184,7 @@ def test_a_copy_follows_the_policy_of_its_source_but_not_the_other_way_round(reg
     assert (settings_of("photos")["policy"], texts("photos")) == (PUBLIC, {"back": "x"})
 
 
-def test_the_copy_of_a_bucket_that_was_created_again_has_the_new_buckets_policy(regions, alices):
+def test_copy_of_recreated_bucket_has_new_buckets_policy(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
     bucket_writes.delete_bucket(bucket=alices)
@@ -200,7 +200,7 @@ def test_the_copy_of_a_bucket_that_was_created_again_has_the_new_buckets_policy(
         assert settings_of("photos")["policy"] == PUBLIC
 
 
-def test_a_deleted_copy_returns_without_the_policy_that_was_set_on_it(regions):
+def test_deleted_copy_is_recreated_without_its_local_policy(regions):
     source = create("photos", "alice")
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
@@ -213,7 +213,7 @@ def test_a_deleted_copy_returns_without_the_policy_that_was_set_on_it(regions):
         assert (texts("photos"), settings_of("photos")) == ({"private": "x"}, {})
 
 
-def test_an_opened_bucket_owns_what_arrives_and_takes_no_setting(regions, alices):
+def test_opened_bucket_owns_incoming_objects_and_ignores_settings(regions, alices):
     with regions.at(WEST):
         inbox = create("inbox", "bob")
         openings.open_bucket(bucket=inbox, region=EAST, account="alice", author="olga")
@@ -228,7 +228,7 @@ def test_an_opened_bucket_owns_what_arrives_and_takes_no_setting(regions, alices
     assert deliver(WEST) == ["applied"]
 
 
-def test_an_opened_bucket_takes_only_versions_and_locks_that_its_settings_allow(regions, alices):
+def test_opened_bucket_accepts_only_versions_and_locks_its_settings_allow(regions, alices):
     with regions.at(WEST):
         inbox = create("inbox", "bob")
         openings.open_bucket(bucket=inbox, region=EAST, account="alice", author="olga")
@@ -246,7 +246,7 @@ def test_an_opened_bucket_takes_only_versions_and_locks_that_its_settings_allow(
 
 
 @pytest.mark.parametrize("principal", ["root", "role/copy"])
-def test_a_bucket_policy_opens_the_keys_and_actions_that_it_names(regions, alices, principal):
+def test_bucket_policy_allows_replication_of_named_keys_and_actions(regions, alices, principal):
     alice = {"AWS": f"arn:aws:iam::alice:{principal}"}
     with regions.at(WEST):
         text = policy("Allow", alice, "s3:ReplicateObject", "arn:aws:s3:::inbox/in/*")
@@ -266,7 +266,7 @@ def test_a_bucket_policy_opens_the_keys_and_actions_that_it_names(regions, alice
 
 
 @pytest.mark.parametrize(("action", "code"), [("s3:Replicate*", "parked"), ("s3:*", "applied")])
-def test_only_a_deny_about_replication_stops_the_own_account(regions, alices, action, code):
+def test_only_deny_of_replication_actions_blocks_same_account(regions, alices, action, code):
     with regions.at(WEST):
         create("vault", "alice", policy=policy("Deny", "*", action))
     put(alices, "a")
@@ -274,7 +274,7 @@ def test_only_a_deny_about_replication_stops_the_own_account(regions, alices, ac
     assert deliver(WEST)[-1] == code
 
 
-def test_a_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(regions, alices):
+def test_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
     with regions.at(WEST):
@@ -289,7 +289,7 @@ def test_a_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets
     assert ask("films", "own").is_allowed
 
 
-def test_a_region_with_other_accounts_may_drill_once_both_share_failover(regions, west):
+def test_region_with_other_accounts_may_drill_once_both_share_failover(regions, west):
     create("rs3gw-drill-1", "(drill)")
     with regions.at(WEST):
         region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
@@ -299,7 +299,7 @@ def test_a_region_with_other_accounts_may_drill_once_both_share_failover(regions
     assert ask("rs3gw-drill-1", "").is_allowed
 
 
-def test_a_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
+def test_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
     [(incarnation, record)] = bucket_records({str(alices.incarnation)}).items()
     with regions.at(WEST):
         bobs = create("photos", "bob")
@@ -307,7 +307,7 @@ def test_a_copy_that_another_member_accepted_does_not_displace_a_bucket(regions,
         assert find_bucket("photos") == bobs
 
 
-def test_a_bucket_that_an_earlier_release_hid_gets_its_name_back(regions, alices):
+def test_bucket_renamed_by_earlier_release_gets_its_name_back(regions, alices):
     [(incarnation, record)] = bucket_records({str(alices.incarnation)}).items()
     with regions.at(WEST):
         bobs = create("photos", "bob")
@@ -319,6 +319,6 @@ def test_a_bucket_that_an_earlier_release_hid_gets_its_name_back(regions, alices
         assert find_bucket("photos") == bobs
 
 
-def test_a_region_that_does_not_answer_gives_no_permission(regions, alices):
+def test_permission_check_returns_none_for_unreachable_region(regions, alices):
     regions.is_down = True
     assert ask("photos", "") is None

@@ -86,7 +86,7 @@ def version(vault):
     [(retain, "parked"), (hold, "retry"), (lambda name: retain(name, "GOVERNANCE"), "retry")],
     ids=["compliance", "legal hold", "governance"],
 )
-def test_a_locked_copy_outlives_its_original_and_both_sides_are_told(regions, version, lock, code):
+def test_locked_copy_survives_source_delete_and_refusal_is_recorded(regions, version, lock, code):
     with regions.at(WEST):
         lock("vault")
     delete(version)
@@ -96,14 +96,14 @@ def test_a_locked_copy_outlives_its_original_and_both_sides_are_told(regions, ve
         assert Refusal.objects.get(cause="locked").key == "a"
 
 
-def test_a_copy_whose_retention_has_ended_is_deleted(regions, version):
+def test_copy_whose_retention_has_ended_is_deleted(regions, version):
     with regions.at(WEST):
         retain("vault", until=PAST)
     delete(version)
     assert deliver(WEST) == ["applied"]
 
 
-def test_a_delete_that_bypasses_the_sources_governance_retention_deletes_the_copy(regions, version):
+def test_delete_that_bypasses_the_sources_governance_retention_deletes_the_copy(regions, version):
     retain("photos", "GOVERNANCE")
     deliver(WEST)
     delete(version)
@@ -111,7 +111,7 @@ def test_a_delete_that_bypasses_the_sources_governance_retention_deletes_the_cop
 
 
 @pytest.mark.parametrize("mode", ["COMPLIANCE", "GOVERNANCE"])
-def test_a_narrowed_rule_does_not_remove_a_locked_copy(
+def test_narrowed_rule_does_not_remove_a_locked_copy(
     regions, west, version, finish, monkeypatch, mode
 ):
     monkeypatch.setattr(sending, "RETRY_SECONDS", 0)
@@ -124,7 +124,7 @@ def test_a_narrowed_rule_does_not_remove_a_locked_copy(
         assert texts("vault") == KEPT
 
 
-def test_other_bytes_do_not_replace_a_locked_version(regions, version):
+def test_locked_version_cannot_be_replaced_with_different_content(regions, version):
     other = put(get_bucket("photos"), "a", "forged")
     forged = replace(other, version_id=version.version_id)
     event = entries.entry_event(forged, get_bucket("photos"), origin_region=EAST)
@@ -144,7 +144,7 @@ def test_other_bytes_do_not_replace_a_locked_version(regions, version):
         assert texts("vault") == KEPT
 
 
-def test_the_source_ends_its_own_hold_and_deletes_in_one_batch(regions, version):
+def test_source_can_lift_its_legal_hold_and_delete_in_one_batch(regions, version):
     hold("photos")
     deliver(WEST)
     hold("photos", "OFF")
@@ -154,7 +154,7 @@ def test_the_source_ends_its_own_hold_and_deletes_in_one_batch(regions, version)
         assert texts("vault") == {}
 
 
-def test_the_source_cannot_end_a_hold_of_the_receiver_even_after_setting_its_own(regions, version):
+def test_source_cannot_lift_receivers_legal_hold(regions, version):
     with regions.at(WEST):
         hold("vault")
     hold("photos")
@@ -164,7 +164,7 @@ def test_the_source_cannot_end_a_hold_of_the_receiver_even_after_setting_its_own
         assert lock_in("vault")["hold"] == "ON"
 
 
-def test_the_source_extends_a_retention_of_the_receiver_but_cannot_end_it(regions, version):
+def test_source_can_extend_but_not_end_receivers_retention(regions, version):
     with regions.at(WEST):
         retain("vault", "GOVERNANCE")
     retain("photos", "GOVERNANCE", LATEST)
@@ -174,7 +174,7 @@ def test_the_source_extends_a_retention_of_the_receiver_but_cannot_end_it(region
         assert lock_in("vault")["until"] == LATEST
 
 
-def test_a_vault_keeps_its_default_retention_and_gives_it_to_arriving_versions(regions, vault):
+def test_destination_keeps_default_retention_and_applies_it_to_replicas(regions, vault):
     with regions.at(WEST):
         configure("vault", DEFAULT)
     configure("photos")
@@ -185,7 +185,7 @@ def test_a_vault_keeps_its_default_retention_and_gives_it_to_arriving_versions(r
         assert lock_in("vault")["mode"] == "GOVERNANCE"
 
 
-def test_a_bucket_without_object_lock_gets_it_but_not_the_sources_default(regions, west):
+def test_destination_inherits_object_lock_but_not_default_retention(regions, west):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="vault")
     bucket_writes.create_bucket(name="photos")
@@ -198,7 +198,7 @@ def test_a_bucket_without_object_lock_gets_it_but_not_the_sources_default(region
         )
 
 
-def test_an_arriving_retention_wins_over_the_default(regions, vault):
+def test_arriving_retention_wins_over_the_default(regions, vault):
     with regions.at(WEST):
         configure("vault", DEFAULT)
     lock = {"mode": "COMPLIANCE", "until": LATER}
@@ -220,7 +220,7 @@ def test_history_keeps_a_version_that_arrives_together_with_its_delete(regions, 
         assert texts("vault") == KEPT
 
 
-def test_a_version_that_is_sent_again_keeps_the_retention_that_it_was_given(regions, west, vault):
+def test_resent_version_keeps_its_assigned_retention(regions, west, vault):
     with regions.at(WEST):
         configure("vault", DEFAULT)
     save_rule(
@@ -238,7 +238,7 @@ def test_a_version_that_is_sent_again_keeps_the_retention_that_it_was_given(regi
         assert lock_in("vault") == given
 
 
-def test_a_rejected_delete_marker_brings_a_locked_original_back(regions, west, settings, finish):
+def test_rejected_delete_marker_brings_a_locked_original_back(regions, west, settings, finish):
     settings.RS3GW_DELETE_GUARD_COUNT, settings.RS3GW_DELETE_GUARD_PERCENT = 1, 0
     bucket_writes.create_bucket(name="photos")
     configure("photos")
@@ -261,7 +261,7 @@ def test_a_rejected_delete_marker_brings_a_locked_original_back(regions, west, s
     assert lock_in("photos")["until"] == LATER
 
 
-def test_locks_that_the_new_site_keeps_do_not_stop_a_fail_over(regions, version, finish):
+def test_locks_kept_by_new_site_do_not_block_failover(regions, version, finish):
     with regions.at(WEST):
         hold("vault")
     hold("photos", "OFF")
@@ -273,7 +273,7 @@ def test_locks_that_the_new_site_keeps_do_not_stop_a_fail_over(regions, version,
         assert "may not end or shorten its legal hold" in job.last_error
 
 
-def test_a_copy_gives_a_default_retention_only_if_it_was_set_there(regions, west):
+def test_copy_applies_default_retention_only_if_set_locally(regions, west):
     bucket_writes.create_bucket(name="photos")
     configure("photos")
     put(get_bucket("photos"), "a")

@@ -29,7 +29,7 @@ def post(console, path, body=None):
     return console.post(path, json.dumps(body or {}), content_type="application/json")
 
 
-def test_a_job_is_begun_watched_and_steered_by_rest(console, rule, finish):
+def test_job_is_started_paused_and_cancelled_via_rest(console, rule, finish):
     url = "/api/jobs/backfill:out/"
     assert post(console, f"{url}pause/").json()["state"] == "paused"
     refused = post(console, f"{url}pause/")
@@ -46,13 +46,13 @@ def test_a_job_is_begun_watched_and_steered_by_rest(console, rule, finish):
     assert post(console, "/api/jobs/verify:eu-west-1:photos/cancel").json()["state"] == "cancelled"
 
 
-def test_a_rule_is_paused_and_resumed_by_rest(console, rule):
+def test_rule_is_paused_and_resumed_via_rest(console, rule):
     assert post(console, "/api/rules/out/pause/").json()["is_paused"]
     told = post(console, "/api/rules/out/resume/").json()
     assert (told["is_paused"], told["waiting"]) == (False, 0)
 
 
-def test_the_admin_shows_and_steers_jobs_and_rules(console, rule, finish):
+def test_admin_shows_and_controls_jobs_and_rules(console, rule, finish):
     page = "/admin/replication/copyjob/"
     job = CopyJob.objects.get()
     assert "Copy the objects of a rule: out" in console.get(page).content.decode()
@@ -66,7 +66,7 @@ def test_the_admin_shows_and_steers_jobs_and_rules(console, rule, finish):
     assert CopyJob.objects.filter(name="verify:eu-west-1:photos", is_dry_run=True).exists()
 
 
-def test_held_deletes_are_shown_and_decided(console, old, rule, finish, settings):
+def test_held_deletes_are_listed_and_can_be_rejected(console, old, rule, finish, settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 1
     settings.RS3GW_DELETE_GUARD_SENDING = True
     finish("backfill:out")
@@ -85,7 +85,7 @@ def test_held_deletes_are_shown_and_decided(console, old, rule, finish, settings
     assert post(console, f"/api/held-deletes/{hold.name}/release/").status_code == 400
 
 
-def test_the_guard_of_a_bucket_is_set_by_rest(console, old):
+def test_delete_guard_is_configured_via_rest(console, old):
     url = "/api/buckets/photos/delete-guard/"
     put = console.put(url, json.dumps({"count": 7}), content_type="application/json")
     assert (put.status_code, console.get(url).json()) == (200, {"count": 7})
@@ -95,7 +95,7 @@ def test_the_guard_of_a_bucket_is_set_by_rest(console, old):
     assert console.get(url).json() == {}
 
 
-def test_the_commands_compare_and_steer(regions, rule, finish, capsys, monkeypatch):
+def test_commands_compare_buckets_and_control_jobs(regions, rule, finish, capsys, monkeypatch):
     call_command("jobs", pause="backfill:out")
     assert "paused" in capsys.readouterr().out
     call_command("jobs", resume="backfill:out")

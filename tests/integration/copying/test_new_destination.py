@@ -98,7 +98,7 @@ def photos(regions, lead_to, versioning):
 
 
 @pytest.mark.parametrize("versioning", ["", "Enabled"])
-def test_copies_follow_the_rule_there_and_back(regions, photos, lead_to, compare):
+def test_copies_follow_rule_to_new_destination_and_back(regions, photos, lead_to, compare):
     assert lead_to("second").left == 0
     assert there(regions, "first") == there(regions, "second") == photos
     assert compare().differing == 0
@@ -119,7 +119,7 @@ def test_copies_follow_the_rule_there_and_back(regions, photos, lead_to, compare
     assert compare().differing == 0
 
 
-def test_a_lane_that_reads_the_log_again_fills_the_new_bucket(regions, photos):
+def test_log_replay_fills_new_destination(regions, photos):
     put(bucket(), "c")
     change("c", TAGGING, {"late": "yes"})
     deliver(WEST)
@@ -128,7 +128,7 @@ def test_a_lane_that_reads_the_log_again_fills_the_new_bucket(regions, photos):
     assert there(regions, "second") == [row for row in state("photos") if row[0] == "c"]
 
 
-def test_a_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, lead_to, finish):
+def test_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, lead_to, finish):
     transforms = [{"kind": "prefix", "from": "", "to": "new/"}]
     lead_to("first", transforms=transforms)
     assert there(regions, "first") == photos + [(f"new/{row[0]}", *row[1:]) for row in photos]
@@ -139,7 +139,7 @@ def test_a_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, 
         assert sorted(texts("first")) == ["a", "b", "new/b"]
 
 
-def test_a_locked_copy_stays_and_the_new_bucket_gets_it_too(regions, photos, lead_to, finish):
+def test_locked_copy_stays_and_is_also_sent_to_new_destination(regions, photos, lead_to, finish):
     change("b", RETENTION, LOCK)
     deliver(WEST)
     lead_to("second", left=Left.REMOVE)
@@ -152,7 +152,7 @@ def test_a_locked_copy_stays_and_the_new_bucket_gets_it_too(regions, photos, lea
             assert selectors.find_entry(bucket(name), "b").headers.lock["until"] == LOCK["until"]
 
 
-def test_a_destination_that_is_made_again_gets_the_objects_again(regions, photos, compare):
+def test_recreated_destination_is_refilled(regions, photos, compare):
     with regions.at(WEST):
         for key, version_id, *_ in photos:
             object_writes.delete_object(bucket=bucket("first"), key=key, version_id=version_id)
@@ -190,7 +190,7 @@ def batch_of(event):
     )
 
 
-def test_a_member_that_was_behind_takes_no_former_copy_away(regions, photos):
+def test_change_from_lagging_member_does_not_remove_former_copy(regions, photos):
     with regions.at(WEST):
         second = bucket_writes.create_bucket(name="second")
         [event] = backfill.batch_of([selectors.find_entry(bucket("first"), "b")]).events
@@ -201,7 +201,9 @@ def test_a_member_that_was_behind_takes_no_former_copy_away(regions, photos):
         assert (state("first"), texts("second")) == (photos, {"b": "three"})
 
 
-def test_a_version_comes_by_two_ways_into_two_buckets(regions, photos, lead_to, finish, compare):
+def test_version_reaches_two_buckets_by_direct_and_chained_routes(
+    regions, photos, lead_to, finish, compare
+):
     with regions.at(SOUTH):
         identity.ensure()
         clock_shards.init_clock()
@@ -225,9 +227,7 @@ def test_a_version_comes_by_two_ways_into_two_buckets(regions, photos, lead_to, 
     assert there(regions, "direct", SOUTH) == there(regions, "chained", SOUTH) == state("photos")
 
 
-def test_a_rule_back_sends_changes_of_the_new_copies_but_not_the_copies(
-    regions, photos, lead_to, finish
-):
+def test_reverse_rule_sends_changes_to_copies_but_not_the_copies(regions, photos, lead_to, finish):
     lead_to("second")
     dots = set(ObjectVersion.objects.values_list("actor", "seq"))
     with regions.at(WEST):
@@ -241,7 +241,7 @@ def test_a_rule_back_sends_changes_of_the_new_copies_but_not_the_copies(
     assert there(regions, "first") == photos
 
 
-def test_another_region_cannot_send_a_stand_in(regions, photos):
+def test_stand_in_version_from_another_region_is_parked(regions, photos):
     [event] = backfill.batch_of([selectors.find_entry(bucket(), "b")]).events
     for fields in ({PLACED: STAND_IN + 1}, {ORIGINAL: {}}):
         batch = batch_of(replace(event, payload={**event.payload, **fields}))
@@ -254,7 +254,7 @@ def status():
     return replication_status.of_version("photos", selectors.find_entry(bucket(), "b")).status
 
 
-def test_a_region_with_old_members_says_what_is_missing(
+def test_destination_change_reports_members_needing_upgrade(
     regions, photos, lead_to, compare, monkeypatch
 ):
     with monkeypatch.context() as patch:
@@ -277,7 +277,7 @@ def test_existing_objects_are_pending_until_their_job_is_done(photos, finish):
     assert status() == "COMPLETED"
 
 
-def test_a_region_learns_only_of_its_own_writes_in_a_bucket_of_others(
+def test_region_sees_only_its_own_writes_in_foreign_bucket(
     regions, photos, lead_to, compare, monkeypatch
 ):
     monkeypatch.setattr(copy_answers, "ROWS_MAX", 2)
@@ -298,14 +298,14 @@ def test_a_region_learns_only_of_its_own_writes_in_a_bucket_of_others(
         assert tracing.answer_region(EAST, asked) == {"versioning": None}
 
 
-def test_a_bucket_that_refuses_the_source_lacks_everything(regions, photos, compare):
+def test_verify_reports_objects_missing_when_destination_refuses_source(regions, photos, compare):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="theirs", owner="bob")
     rule(destination_bucket="theirs")
     assert compare(is_dry_run=True).left >= 1
 
 
-def test_a_delete_that_this_region_never_made_is_reported(regions, photos, compare):
+def test_verify_reports_delete_unknown_to_source(regions, photos, compare):
     gone = object_writes.delete_object(bucket=bucket(), key="b")
     event = event_log.read_after(0, 0, 500)[-1].event
     ObjectVersion.objects.filter(version_id=gone.version_id).delete()
@@ -336,7 +336,7 @@ def policy_there(regions):
     return text and json.loads(text)["Statement"]
 
 
-def test_the_policy_of_a_copy_follows_the_rule(regions, photos, lead_to):
+def test_policy_of_copy_is_rewritten_for_rules_destination(regions, photos, lead_to):
     text = policy(allow("photos/${aws:username}/*"))
     bucket_writes.put_bucket_setting(bucket=bucket(), name="policy", value=text)
     deliver(WEST)
@@ -357,7 +357,7 @@ def test_the_policy_of_a_copy_follows_the_rule(regions, photos, lead_to):
 
 
 @pytest.mark.parametrize(("prefix", "is_kept"), [("", False), ("other/", True)])
-def test_a_policy_does_not_open_another_buckets_copies(
+def test_policy_does_not_open_another_buckets_copies(
     regions, photos, lead_to, finish, prefix, is_kept
 ):
     lead_to("first", transforms=[{"kind": "prefix", "from": "", "to": "new/"}])
@@ -373,7 +373,7 @@ def test_a_policy_does_not_open_another_buckets_copies(
     assert policy_there(regions) == ([allow("first/new/*")] if is_kept else None)
 
 
-def test_a_copy_named_like_another_own_bucket_gets_no_allow_or_access_list(regions, photos):
+def test_copy_named_like_another_own_bucket_gets_no_allow_or_access_list(regions, photos):
     bucket_writes.create_bucket(name="first")
     denies = allow("photos/*") | {"Effect": "Deny"}
     for name, text in (("policy", policy(allow("photos/*"), denies)), ("acl", "{}")):
@@ -384,7 +384,7 @@ def test_a_copy_named_like_another_own_bucket_gets_no_allow_or_access_list(regio
         assert bucket_writes.get_bucket_setting(bucket("first"), "acl") is None
 
 
-def test_a_policy_from_an_earlier_release_is_corrected(regions, photos, compare):
+def test_policy_from_an_earlier_release_is_corrected(regions, photos, compare):
     denies = allow("photos/secret/*") | {"Effect": "Deny"}
     for statement, at_once in ((allow("photos/*"), allow("first/*")), (denies, denies)):
         bucket_writes.put_bucket_setting(bucket=bucket(), name="policy", value=policy(statement))

@@ -36,7 +36,7 @@ def there(regions):
         return {key for key in texts("photos") if not key.startswith("k")}
 
 
-def test_a_paused_rule_waits_and_the_other_goes_on(regions, old, rules):
+def test_paused_rule_does_not_block_other_rules(regions, old, rules):
     region_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")
     put(old, "dogs/1")
@@ -52,7 +52,7 @@ def test_a_paused_rule_waits_and_the_other_goes_on(regions, old, rules):
         region_writes.resume_rule(rules["cats"], author="olga")
 
 
-def test_the_log_is_kept_for_a_paused_rule(regions, old, rules):
+def test_log_is_kept_for_a_paused_rule(regions, old, rules):
     garbage_collection.trim_log(before=clock.utcnow())
     region_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")

@@ -1,4 +1,4 @@
-"""A worker that was killed does not keep its lanes from the next one."""
+"""The lane leases of a killed worker are freed for the next worker."""
 
 from datetime import timedelta
 
@@ -22,21 +22,21 @@ def lane(db):
     return Lane.objects.create(destination_kind=DestinationKind.REGION, destination="west", shard=0)
 
 
-def test_a_lane_that_a_dead_worker_held_is_free_after_the_first_sweep(lane):
+def test_first_sweep_frees_lease_of_dead_worker(lane):
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
     Lane.objects.update(lease_token="of another process")
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
 
 
-def test_a_lane_that_is_drained_now_stays_held(lane):
+def test_sweep_keeps_lease_of_lane_being_drained(lane):
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is None
 
 
-def test_a_lane_that_could_not_be_given_back_is_free_after_the_next_sweep(lane, monkeypatch):
+def test_next_sweep_frees_lease_whose_release_failed(lane, monkeypatch):
     sweep()
     held = lanes.take_lease(lane.pk, clock.utcnow())
 
@@ -52,20 +52,20 @@ def test_a_lane_that_could_not_be_given_back_is_free_after_the_next_sweep(lane, 
 
 
 @pytest.mark.parametrize("field", ["next_attempt_at", "lease_until"])
-def test_what_was_noted_while_the_clock_was_ahead_does_not_stop_a_lane(lane, field):
+def test_timestamp_from_fast_clock_does_not_block_lease(lane, field):
     now = clock.utcnow()
     Lane.objects.filter(pk=lane.pk).update(**{field: now + timedelta(days=1)})
     assert lanes.take_lease(lane.pk, now) is not None
 
 
 @pytest.mark.parametrize("field", ["next_attempt_at", "lease_until"])
-def test_a_lane_that_rests_or_is_held_is_left_alone(lane, field):
+def test_lane_that_is_leased_or_in_backoff_cannot_be_leased(lane, field):
     now = clock.utcnow()
     Lane.objects.filter(pk=lane.pk).update(**{field: now + timedelta(seconds=5)})
     assert lanes.take_lease(lane.pk, now) is None
 
 
-def test_who_had_to_wait_for_the_database_takes_no_lane_that_is_drained(lane):
+def test_stale_timestamp_does_not_steal_active_lease(lane):
     looked_at = clock.utcnow()
     assert lanes.take_lease(lane.pk, looked_at + timedelta(seconds=2)) is not None
     assert lanes.take_lease(lane.pk, looked_at) is None

@@ -1,4 +1,4 @@
-"""Two states of a node's database, compared as two nodes' and made one.
+"""Anti-entropy: two states of a node's database are compared as two nodes and reconciled.
 
 The peer is a copy of the tables that is put in place while the peer is asked.
 """
@@ -154,7 +154,7 @@ def text_of(bucket, key):
 
 
 @with_either_release
-def test_nodes_that_hold_the_same_are_equal(peer):
+def test_identical_indexes_compare_equal(peer):
     report = look(peer)
     assert report.is_equal
     assert report.total == 1
@@ -162,7 +162,7 @@ def test_nodes_that_hold_the_same_are_equal(peer):
 
 
 @with_either_release
-def test_a_row_that_was_lost_here_is_found_and_taken_back(bucket, peer):
+def test_locally_lost_row_is_detected_and_restored_from_peer(bucket, peer):
     ObjectVersion.objects.filter(key="k3").delete()
     report = look(peer, repairs_max=0)
     assert report.causes == {"missing_here": 1}
@@ -174,7 +174,7 @@ def test_a_row_that_was_lost_here_is_found_and_taken_back(bucket, peer):
 
 
 @with_either_release
-def test_what_the_peer_lacks_is_given_to_it(bucket, peer):
+def test_repair_sends_missing_changes_to_peer(bucket, peer):
     put(bucket, "new", "only here")
     put(bucket, "k1", "changed here")
     object_writes.delete_object(bucket=bucket, key="k2", version_id="null")
@@ -189,7 +189,7 @@ def test_what_the_peer_lacks_is_given_to_it(bucket, peer):
     assert capture_keys(peer.rows) == capture_keys(capture())
 
 
-def test_only_entries_near_a_difference_are_read(bucket, peer):
+def test_comparison_reads_only_entries_near_a_difference(bucket, peer):
     add_rows(50, step=10_000)
     peer.rows = capture()
     assert look(peer).is_equal
@@ -200,7 +200,7 @@ def test_only_entries_near_a_difference_are_read(bucket, peer):
     assert peer.items_sent == 3
 
 
-def test_a_key_that_differs_in_several_spans_counts_once(bucket, peer, monkeypatch):
+def test_key_differing_in_several_spans_is_counted_once(bucket, peer, monkeypatch):
     monkeypatch.setattr(compare, "RANGES_MAX", 1)
     add_rows(3, step=200_000)
     peer.rows = capture()
@@ -212,7 +212,7 @@ def test_a_key_that_differs_in_several_spans_counts_once(bucket, peer, monkeypat
 @pytest.mark.parametrize(
     "damage", ["DELETE FROM {}", "UPDATE {} SET key = 'k8'", "UPDATE {} SET state = 'livd'"]
 )
-def test_damage_that_no_trigger_saw_is_found(bucket, peer, damage, caplog):
+def test_comparison_detects_damage_missed_by_triggers(bucket, peer, damage, caplog):
     assert look(peer).is_equal
     with connection.cursor() as cursor:
         cursor.execute(damage.format("storage_objectversion") + " WHERE key = 'k3'")
@@ -222,7 +222,7 @@ def test_damage_that_no_trigger_saw_is_found(bucket, peer, damage, caplog):
 
 
 @pytest.mark.parametrize("by_scrub", [False, True])
-def test_a_large_index_is_recounted_in_parts(bucket, peer, monkeypatch, by_scrub):
+def test_large_index_is_recounted_incrementally(bucket, peer, monkeypatch, by_scrub):
     monkeypatch.setattr(index_sums, "RECOUNT_ROWS", 2)
     monkeypatch.setattr(index_sums, "COMPARISON_ROWS", 2)
     add_rows(9, step=1000)
@@ -235,7 +235,7 @@ def test_a_large_index_is_recounted_in_parts(bucket, peer, monkeypatch, by_scrub
     assert [look(peer).keys_repaired for _ in range(3)] == ([1, 0, 0] if by_scrub else [0, 0, 1])
 
 
-def test_a_comparison_says_that_sums_are_missing(bucket, peer, monkeypatch):
+def test_comparison_fails_while_index_sums_are_incomplete(bucket, peer, monkeypatch):
     monkeypatch.setattr(index_sums, "TURN_SECONDS", 0)
     monkeypatch.setattr(compare, "SUMS_WAIT_SECONDS_MAX", 0)
     with pytest.raises(ControlError, match="This node is still computing the sums"):
@@ -248,7 +248,7 @@ def capture_keys(rows):
     )
 
 
-def test_of_what_rules_took_away_and_brought_back_both_keep_the_last(bucket, peer):
+def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket, peer):
     """Finds: two states of one version of which each node keeps its own for ever."""
     ObjectVersion.objects.filter(key__in=["k1", "k2"]).update(
         origin_region="eu-west-1", entry_sum=None
@@ -269,7 +269,7 @@ def test_of_what_rules_took_away_and_brought_back_both_keep_the_last(bucket, pee
 
 
 @with_either_release
-def test_deletes_that_the_peer_has_forgotten_are_no_difference(bucket, peer):
+def test_tombstones_purged_on_peer_are_not_differences(bucket, peer):
     object_writes.delete_object(bucket=bucket, key="k4", version_id="null")
     peer.rows[ObjectVersion] = [r for r in peer.rows[ObjectVersion] if r.key != "k4"]
     peer.frontiers = {actor: seq + 10 for actor, seq in peer.frontiers.items()}
@@ -277,13 +277,13 @@ def test_deletes_that_the_peer_has_forgotten_are_no_difference(bucket, peer):
 
 
 @with_either_release
-def test_a_run_repairs_no_more_than_it_may(bucket, peer):
+def test_comparison_respects_repair_limit(bucket, peer):
     ObjectVersion.objects.all().delete()
     report = look(peer, repairs_max=2)
     assert (report.keys_differing, report.keys_repaired, report.keys_left) == (5, 2, 3)
 
 
-def test_what_arrives_between_two_looks_was_on_its_way(bucket, peer, monkeypatch):
+def test_key_arriving_between_two_passes_counts_as_in_flight(bucket, peer, monkeypatch):
     lost = list(ObjectVersion.objects.filter(key="k3"))
     ObjectVersion.objects.filter(key="k3").delete()
     arriving = {**vars(clock), "sleep": lambda _: ObjectVersion.objects.bulk_create(lost)}
@@ -293,7 +293,7 @@ def test_what_arrives_between_two_looks_was_on_its_way(bucket, peer, monkeypatch
     assert report.keys_in_flight == 1
 
 
-def test_a_run_is_a_row_that_can_be_cancelled(bucket, peer):
+def test_comparison_job_can_be_cancelled_and_started_again(bucket, peer):
     [run] = comparisons.start(author="olga")
     controls.cancel(run, author="olga")
     comparisons.work()
@@ -307,9 +307,7 @@ def test_a_run_is_a_row_that_can_be_cancelled(bucket, peer):
         comparisons.start(peer="nobody", author="olga")
 
 
-def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
-    bucket, peer, monkeypatch
-):
+def test_paused_comparison_stops_before_next_step_and_can_resume(bucket, peer, monkeypatch):
     [run] = comparisons.start(author="olga")
     answer = index_queries.answer
 
@@ -329,7 +327,7 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
     assert (run.state, run.is_equal) == ("done", True)
 
 
-def test_a_comparison_with_a_node_that_is_gone_has_failed(bucket, peer):
+def test_comparison_with_removed_node_fails(bucket, peer):
     run = Comparison.objects.create(peer="gone", created_at=clock.utcnow())
     comparisons.work()
     run.refresh_from_db()
@@ -337,7 +335,7 @@ def test_a_comparison_with_a_node_that_is_gone_has_failed(bucket, peer):
     assert run.last_error == "gone is not another node of this region any more."
 
 
-def test_the_command_says_what_differs_and_repairs_it(bucket, peer, capsys):
+def test_compare_command_reports_and_repairs_differences(bucket, peer, capsys):
     call_command("compare")
     assert "equal" in capsys.readouterr().out
     ObjectVersion.objects.filter(key="k3").delete()
@@ -353,7 +351,7 @@ def test_the_command_says_what_differs_and_repairs_it(bucket, peer, capsys):
         call_command("compare", "--peer", "nobody")
 
 
-def test_changes_of_a_writer_that_is_gone_are_taken_from_who_has_them(bucket, peer, settings):
+def test_changes_of_lost_writer_are_fetched_from_peer(bucket, peer, settings):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
     gaps.watch.clear()
     rows = [row for row in peer.rows[ObjectVersion] if row.key in {"k0", "k1"}]
@@ -367,7 +365,7 @@ def test_changes_of_a_writer_that_is_gone_are_taken_from_who_has_them(bucket, pe
     assert gaps.close_gaps() == 0
 
 
-def test_a_node_that_joins_takes_over_what_a_member_has_also_beyond_a_gap(bucket, peer):
+def test_joining_node_fetches_changes_beyond_a_gap(bucket, peer):
     rows = [row for row in peer.rows[ObjectVersion] if row.key in {"k0", "k1"}]
     for seq, row in zip((1, 5), rows, strict=True):
         row.actor, row.seq, row.context = LOST_WRITER, seq, {}
@@ -380,7 +378,7 @@ def test_a_node_that_joins_takes_over_what_a_member_has_also_beyond_a_gap(bucket
     assert frontiers()[LOST_WRITER] == 1
 
 
-def test_fewer_members_count_alone_when_a_majority_of_them_has_everything(bucket, peer):
+def test_shrinking_membership_waits_until_new_majority_has_all_changes(bucket, peer):
     here = identity.load().node_id
     smaller = Electorate(
         current=frozenset({here, "east-2"}), settled=frozenset({here, "east-2", "east-3"})
@@ -396,7 +394,7 @@ def test_fewer_members_count_alone_when_a_majority_of_them_has_everything(bucket
     assert gaps.is_handed_over(smaller)
 
 
-def test_who_leaves_waits_until_the_others_have_what_it_took_in(bucket, peer, monkeypatch):
+def test_leaving_node_waits_until_peers_have_its_applied_changes(bucket, peer, monkeypatch):
     told = cluster_selectors.member("east-2")
     monkeypatch.setattr(cluster_selectors, "registered_peers", lambda: [told])
     AppliedActor.objects.create(actor=LOST_WRITER, frontier=2, islands=[])
@@ -413,7 +411,7 @@ def test_who_leaves_waits_until_the_others_have_what_it_took_in(bucket, peer, mo
     assert said == [(0, 1), (0, 1), (1, 1)]
 
 
-def test_a_writer_that_is_there_brings_its_changes_itself(bucket, peer, settings, monkeypatch):
+def test_gaps_of_live_writer_are_not_fetched_from_peers(bucket, peer, settings, monkeypatch):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
     gaps.watch.clear()
     alive = NodeInfo(
@@ -429,7 +427,7 @@ def test_a_writer_that_is_there_brings_its_changes_itself(bucket, peer, settings
     assert LOST_WRITER not in frontiers()
 
 
-def test_questions_that_are_none_are_refused(node):
+def test_malformed_anti_entropy_requests_return_400(node):
     def is_refused(name, method, query, body=b""):
         assert own_response(method, f"/_cluster/{name}{query}", body).status_code == 400
 
@@ -443,7 +441,7 @@ def test_questions_that_are_none_are_refused(node):
     is_refused("written", "GET", "?actor=x")
 
 
-def test_entries_are_given_with_their_small_bodies(bucket):
+def test_fetched_entries_include_inline_bodies(bucket):
     dots = list(ObjectVersion.objects.values_list("actor", "seq"))
     batch = decode_batch(backfill.encode_dots(dots))
     assert len(batch.events) == 5
@@ -453,7 +451,7 @@ def test_entries_are_given_with_their_small_bodies(bucket):
     assert decode_batch(backfill.encode_dots([])).events == ()
 
 
-def test_no_delete_is_forgotten_while_indexes_are_compared(bucket, peer):
+def test_tombstones_are_kept_during_comparison(bucket, peer):
     assert comparisons.why_tombstones_stay() == ""
     [run] = comparisons.start(author="olga")
     turn = Turn.take(run)

@@ -1,4 +1,4 @@
-"""The applier's rows end where the simulated replicas end, whatever order events arrive in.
+"""The applier reaches the state of the simulated replicas in any order of events.
 
 The simulator makes histories of three nodes that create, fill, empty and delete buckets of the
 same names at once, with partitions, crashes and wrong clocks. Their events are then applied here
@@ -97,7 +97,7 @@ def served_after(events, nodes):
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("seed", seeds(12))
-def test_every_order_of_arrival_ends_where_the_model_ends(seed):
+def test_applier_matches_model_in_any_arrival_order(seed):
     identity.ensure()
     clock_shards.init_clock()
     world = World(seed, weather=Weather(skew_seconds_max=1.0))

@@ -1,4 +1,4 @@
-"""What members lack is looked up once a second, and writers feel it as their bucket says."""
+"""The members' backlog is read once a second; the bucket's policy sets the backpressure."""
 
 from inspect import unwrap
 from types import SimpleNamespace
@@ -42,7 +42,7 @@ def behind(monkeypatch, **fields):
     monkeypatch.setattr(backlog, "current", lambda: Backlog(**fields))
 
 
-def test_the_backlog_is_what_the_member_furthest_behind_lacks(bucket):
+def test_backlog_is_that_of_slowest_member(bucket):
     for shard in range(clock_shards.shard_count()):
         Lane.objects.create(destination_kind="member", destination="node-2", shard=shard)
         Lane.objects.create(
@@ -56,14 +56,14 @@ def test_the_backlog_is_what_the_member_furthest_behind_lacks(bucket):
     assert backlog.read() == Backlog()
 
 
-def test_it_is_read_once_a_second_at_most(django_assert_num_queries):
+def test_backlog_is_queried_at_most_once_a_second(django_assert_num_queries):
     backlog.current()
     with django_assert_num_queries(0):
         for _ in range(100):
             backlog.current()
 
 
-def test_a_write_is_told_of_a_backlog_and_goes_on(bucket, monkeypatch):
+def test_write_reports_lag_and_proceeds_by_default(bucket, monkeypatch):
     behind(monkeypatch, age_seconds=3600.0, events=5)
     request = a_put(bucket)
     views.apply_backpressure(request, "PutObject")
@@ -71,7 +71,7 @@ def test_a_write_is_told_of_a_backlog_and_goes_on(bucket, monkeypatch):
     assert "GetObject" not in views.WRITES
 
 
-def test_a_bucket_may_refuse_or_delay_writes_but_not_deletes(bucket, monkeypatch):
+def test_backpressure_rejects_or_delays_writes_but_not_deletes(bucket, monkeypatch):
     behind(monkeypatch, age_seconds=3600.0, events=5)
     bucket_writes.put_backpressure(bucket, {"policy": "reject"}, author="ann")
     bucket.refresh_from_db()
@@ -86,7 +86,7 @@ def test_a_bucket_may_refuse_or_delay_writes_but_not_deletes(bucket, monkeypatch
     assert naps == [0.25]
 
 
-def test_a_bucket_follows_the_cluster_until_it_says_otherwise(bucket):
+def test_bucket_backpressure_is_unset_by_default_and_validated(bucket):
     assert bucket_writes.get_backpressure(bucket) == {}
     kept = bucket_writes.put_backpressure(
         bucket, {"policy": "delay", "hard_events": 5}, author="ann"
@@ -99,7 +99,7 @@ def test_a_bucket_follows_the_cluster_until_it_says_otherwise(bucket):
 
 
 @pytest.mark.usefixtures("bucket")
-def test_batches_that_are_too_many_are_sent_away_and_places_come_back(settings, monkeypatch):
+def test_excess_batches_get_429_and_slots_are_released(settings, monkeypatch):
     batch = Batch(sender_node="node-2", sender_region=settings.RS3GW_REGION, cluster_id="")
     peer = SimpleNamespace(node_id="node-2", scope="cluster")
     request = SimpleNamespace(

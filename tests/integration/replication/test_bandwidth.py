@@ -1,4 +1,4 @@
-"""Limits as an operator sets them, and as transfers keep them; the clock is the test's own."""
+"""Bandwidth limits: how operators set them and how transfers obey them, on a fake clock."""
 
 import subprocess
 from types import SimpleNamespace
@@ -57,7 +57,7 @@ def seconds_for(lane, rule, size_bytes):
     return clock.monotonic() - began
 
 
-def test_the_narrowest_limit_decides(lane, rule, monkeypatch):
+def test_lowest_bandwidth_limit_applies(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=300 * KIB)
     Clock(monkeypatch)
     assert seconds_for(lane, wanted, 3000 * KIB) == pytest.approx(10, rel=0.03)
@@ -69,14 +69,14 @@ def test_the_narrowest_limit_decides(lane, rule, monkeypatch):
     assert seconds_for(lane, wanted, 500 * KIB) == pytest.approx(10, rel=0.03)
 
 
-def test_what_members_copy_has_no_limit(lane, monkeypatch):
+def test_traffic_to_members_is_not_limited(lane, monkeypatch):
     Clock(monkeypatch)
     AdvancedReplicationManager().set_bandwidth_limit(KIB)
     member = Lane.objects.create(destination_kind="member", destination="node-2")
     assert seconds_for(member, None, 1000 * KIB) == 0
 
 
-def test_a_limit_that_was_lifted_comes_back(lane, rule, monkeypatch):
+def test_lifted_limit_applies_again_after_expiry(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=100 * KIB)
     time = Clock(monkeypatch)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
@@ -89,7 +89,7 @@ def test_a_limit_that_was_lifted_comes_back(lane, rule, monkeypatch):
     assert throttling.rule_limits(wanted) != ()
 
 
-def test_a_transfer_that_waits_too_long_ends_and_goes_on_later(lane, rule, monkeypatch):
+def test_transfer_throttled_too_long_is_halted(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=KIB, priority_class=PriorityClass.BULK)
     Clock(monkeypatch)
     throttling.meter.take(throttling.rule_limits(wanted), Traffic.BULK, 100 * KIB)
@@ -109,18 +109,18 @@ def test_a_transfer_that_waits_too_long_ends_and_goes_on_later(lane, rule, monke
         ({"schedule": [{"days": "mon"}]}, "Window 1 of the schedule"),
     ],
 )
-def test_a_limit_that_cannot_be_is_refused(lane, asked, why):
+def test_invalid_limit_is_rejected(lane, asked, why):
     with pytest.raises(ControlError, match=why):
         bandwidth.save_limit(**{"scope": "node", "bytes_per_second": 2048, **asked})
     assert not BandwidthLimit.objects.exists()
 
 
-def test_a_rule_with_a_schedule_that_cannot_be_is_refused(rule):
+def test_rule_with_invalid_schedule_is_rejected(rule):
     with pytest.raises(ControlError, match="Window 1 of the schedule"):
         rule(schedule=({"days": ["mon"]},))
 
 
-def test_a_paused_lane_stops_its_own_transfers_but_not_those_of_a_job(lane, monkeypatch):
+def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
     monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
     with pytest.raises(throttling.Halted):
@@ -148,7 +148,7 @@ def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_
 
 
 @pytest.mark.needs("redis-server")
-def test_processes_share_a_limit_through_redis_and_go_on_without_it(db, settings, tmp_path):
+def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings, tmp_path):
     path = tmp_path / "redis.sock"
     command = [redis_program(), "--port", "0", "--unixsocket", str(path), "--save", ""]
     server = subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.DEVNULL)

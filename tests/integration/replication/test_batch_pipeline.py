@@ -1,4 +1,4 @@
-"""While a destination takes in a batch, the one before is settled and the one behind is read."""
+"""While one batch is being sent, the previous one is recorded and the next one is read."""
 
 import pytest
 
@@ -65,7 +65,7 @@ def sent(member):
     return [key for batch in member.batches for key in batch if key]
 
 
-def test_all_arrives_once_and_in_order(member):
+def test_pipelined_batches_arrive_once_and_in_order(member):
     drain.drain(lane().pk)
     assert sent(member) == [f"k{number}" for number in range(5)]
     assert all(len(batch) <= BATCH_EVENTS for batch in member.batches)
@@ -73,7 +73,7 @@ def test_all_arrives_once_and_in_order(member):
     assert lane().events_delivered == 6
 
 
-def test_what_is_behind_a_batch_that_does_not_arrive_is_sent_after_it(member):
+def test_events_after_failed_batch_are_resent_in_order(member):
     member.refuses = 1
     drain.drain(lane().pk)
     assert len(member.batches) == 2
@@ -86,7 +86,7 @@ def test_what_is_behind_a_batch_that_does_not_arrive_is_sent_after_it(member):
     ]
 
 
-def test_what_one_batch_could_not_deliver_is_noted_though_the_next_one_fails(member):
+def test_parked_event_is_recorded_even_if_next_batch_fails(member):
     member.parks, member.refuses = {"k0"}, 2
     drain.drain(lane().pk)
     assert [delivery.state for delivery in Delivery.objects.all()] == ["parked"]

@@ -85,7 +85,7 @@ def test_every_register_scope_is_listed():
     assert scopes == {name for name in LISTED if ":" in name} | SCOPES_WITHOUT_BUCKETS
 
 
-def test_the_manual_has_a_line_for_each():
+def test_manual_documents_every_place_that_stores_a_bucket_name():
     section = MANUAL.read_text().partition("## When a bucket is deleted")[2].partition("\n## ")[0]
     first_column = " ".join(re.findall(r"^\|([^|]+)\|", section, flags=re.MULTILINE))
     assert [words for words in HOLDERS if words not in first_column] == []

@@ -1,4 +1,4 @@
-"""Buckets end the same on every node, whatever order their events arrive in."""
+"""Bucket state converges on every node in any order of events."""
 
 import itertools
 from types import SimpleNamespace
@@ -181,13 +181,13 @@ SCENARIOS = {
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_every_order_of_arrival_ends_the_same(name):
+def test_bucket_state_converges_in_any_arrival_order(name):
     events, expected = SCENARIOS[name]
     assert outcomes_of_all_orders(events) == {str(expected)}
 
 
 @pytest.mark.django_db
-def test_a_losing_owner_keeps_its_objects_under_another_name():
+def test_loser_of_name_conflict_keeps_its_bucket_under_another_name():
     create(HIGH, A, 1, 10, owner="anna")()
     create(LOW, B, 1, 20, owner="bob")()
     hidden = Bucket.objects.get(owner="bob")
@@ -196,7 +196,7 @@ def test_a_losing_owner_keeps_its_objects_under_another_name():
 
 
 @pytest.mark.django_db
-def test_a_setting_survives_that_its_bucket_turns_out_to_be_one_with_another():
+def test_setting_survives_merge_of_concurrently_created_buckets():
     bucket = create(HIGH, B, 1, 20)() or Bucket.objects.get()
     registers.write(
         f"bucket:{HIGH}", "policy", {"text": "{}"}, stamp=Stamp(B, 2, 30), author="root"
@@ -208,7 +208,7 @@ def test_a_setting_survives_that_its_bucket_turns_out_to_be_one_with_another():
 
 
 @pytest.mark.django_db
-def test_a_recreated_bucket_has_no_settings_of_its_earlier_life():
+def test_recreated_bucket_does_not_inherit_settings():
     create(LOW, A, 1, 10)()
     registers.write(f"bucket:{LOW}", "policy", {"text": "{}"}, stamp=Stamp(A, 2, 20), author="root")
     delete([LOW], A, 3, 30, {A: 2})()
@@ -217,7 +217,7 @@ def test_a_recreated_bucket_has_no_settings_of_its_earlier_life():
 
 
 @pytest.mark.django_db
-def test_a_bucket_that_only_an_unseen_object_kept_goes_with_that_object():
+def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
     create(LOW, A, 1, 10)()
     put(LOW, B, 1, 25, (A, 1, 10))()
     delete([LOW], A, 2, 30, {A: 1})()
@@ -229,7 +229,7 @@ def test_a_bucket_that_only_an_unseen_object_kept_goes_with_that_object():
 
 
 @pytest.mark.django_db
-def test_a_bucket_is_not_deleted_while_something_in_it_is_on_its_way_here(monkeypatch):
+def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     create(LOW, A, 1, 10)()
     tombstone = VectorClock({B: 2})
     monkeypatch.setattr(buckets, "bucket_histories", lambda bucket: [tombstone])

@@ -1,4 +1,4 @@
-"""Canaries to members, and what is said of a destination."""
+"""Canaries to members, and the sync status of a destination."""
 
 import hashlib
 
@@ -41,7 +41,7 @@ def member(region, monkeypatch):
     return answer
 
 
-def test_a_member_is_in_sync_once_all_three_say_so(member):
+def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
     member(Peer())
     assert not canaries.links()[0].truth.is_in_sync
     assert canaries.send_canaries() == 1
@@ -63,26 +63,26 @@ def link_with(**backlog):
 
 
 @pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
-def test_the_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
+def test_link_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
     reports = iter([[link_with(waiting=1, waiting_seconds=age_seconds)], [link_with()]])
     monkeypatch.setattr(canaries, "links", lambda: next(reports))
     assert [link.truth.is_in_sync for link in canaries.settled_links()] == [is_in_sync]
 
 
-def test_a_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
+def test_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
     monkeypatch.setattr(canaries, "SETTLE_SECONDS", 0.3)
     monkeypatch.setattr(canaries, "links", lambda: [link_with(waiting=1, waiting_seconds=0.1)])
     assert not canaries.settled_links()[0].truth.is_in_sync
 
 
-def test_a_canary_that_comes_back_changed_is_told(member):
+def test_corrupted_canary_is_reported(member):
     member(Peer(spoils=b"!"))
     assert canaries.send_canaries() == 0
     assert "not what was written" in LinkCanary.objects.get().error
 
 
 @pytest.mark.parametrize("size_bytes", [10, 40_000])
-def test_a_node_tells_the_hash_of_what_it_read_back(region, settings, size_bytes):
+def test_canary_endpoint_returns_hash_of_data_read_back(region, settings, size_bytes):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     data = b"c" * size_bytes
     peer = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)

@@ -1,4 +1,4 @@
-"""Listings of a bucket whose reads ask a majority show all that one has confirmed."""
+"""Listings of a bucket with quorum reads show every change that a majority confirmed."""
 
 import json
 
@@ -35,7 +35,7 @@ def careful(bucket):
     return bucket
 
 
-def test_a_listing_waits_for_what_a_majority_has(region, others, careful, monkeypatch):
+def test_quorum_listing_waits_for_majority_confirmed_changes(region, others, careful, monkeypatch):
     others |= {"east-2": {str(WRITER): [1, []]}, "east-3": {str(WRITER): [1, []]}}
     monkeypatch.setattr(clock, "sleep", lambda _: region.arrive(careful, "k", WRITER, 1))
     read_repair.prepare_listing(careful)
@@ -53,24 +53,24 @@ def test_a_listing_waits_for_what_a_majority_has(region, others, careful, monkey
         {},
     ],
 )
-def test_a_listing_that_would_leave_something_out_is_refused(others, careful, monkeypatch, told):
+def test_quorum_listing_is_refused_if_it_could_be_incomplete(others, careful, monkeypatch, told):
     monkeypatch.setattr(catch_up, "WAIT_SECONDS_MAX", 0.0)
     others |= told
     with pytest.raises(ReadRefused):
         read_repair.prepare_listing(careful)
 
 
-def test_what_only_its_writer_has_was_confirmed_by_nobody(others, careful, monkeypatch):
+def test_quorum_listing_does_not_wait_for_unconfirmed_write(others, careful, monkeypatch):
     monkeypatch.setattr(catch_up, "WAIT_SECONDS_MAX", 0.0)
     others |= {"east-2": {str(WRITER): [1, []]}, "east-3": {}}
     read_repair.prepare_listing(careful)
 
 
-def test_other_buckets_ask_nobody(others, bucket):
+def test_listing_without_quorum_reads_contacts_no_peer(others, bucket):
     read_repair.prepare_listing(bucket)
 
 
-def test_members_that_have_applied_the_same_tell_nothing(region, bucket):
+def test_catch_up_response_is_empty_when_digests_match(region, bucket):
     region.arrive(bucket, "k", WRITER, 3)
     own = catch_up.selectors.applied()
 

@@ -1,4 +1,4 @@
-"""What an operator sees of conflicts and decides about them, from the service to the shell."""
+"""Viewing and resolving conflicts, from the service functions to the command."""
 
 import json
 
@@ -52,7 +52,7 @@ def last_event():
     return event_log.read_after(0, event_log.last_position(0) - 1, 1)[0].event
 
 
-def test_the_strategy_is_a_setting_that_travels(region, bucket):
+def test_conflict_strategy_is_a_replicated_bucket_setting(region, bucket):
     conflicts.save_strategy(bucket=bucket, kind="custom", resolver="largest; newest", author="anna")
     event = last_event()
     assert (event.kind, event.payload["name"]) == (
@@ -66,7 +66,7 @@ def test_the_strategy_is_a_setting_that_travels(region, bucket):
     assert fresh(bucket).resolution == ""
 
 
-def test_the_manager_sets_the_strategy(region, bucket):
+def test_replication_manager_sets_conflict_strategy(region, bucket):
     applied_registers.define_registers()
     regions = [ReplicationRegion(id=name, endpoint="http://h:1") for name in ("us-east-1", "eu")]
     config = BucketReplicationConfig(
@@ -81,7 +81,7 @@ def test_the_manager_sets_the_strategy(region, bucket):
         AdvancedReplicationManager().set_bucket_config(bucket.name, wrong)
 
 
-def test_where_a_strategy_is_in_force_is_shown(region, bucket):
+def test_strategy_rollout_lists_done_and_waiting_nodes(region, bucket):
     region.add("node-2", 4096)
     conflicts.save_strategy(bucket=bucket, kind=MERGE)
     assert conflicts.get_rollout(fresh(bucket)).done == ()
@@ -91,7 +91,7 @@ def test_where_a_strategy_is_in_force_is_shown(region, bucket):
     assert str(found) == "in effect on 1 of 2 nodes; not yet on node-2"
 
 
-def test_keeping_a_version_settles_the_conflict_for_everybody(bucket, conflict):
+def test_keeping_a_version_resolves_conflict_and_replicates_decision(bucket, conflict):
     record = conflict()
     assert body_of(bucket, "k") == b""
     mine = conflicts.choose_value(record, "oldest")
@@ -105,7 +105,7 @@ def test_keeping_a_version_settles_the_conflict_for_everybody(bucket, conflict):
     assert (record.state, record.settled_by) == (ConflictState.RESOLVED, "anna")
 
 
-def test_what_lost_can_be_brought_back_later(region, bucket, conflict):
+def test_losing_version_can_be_restored_later(region, bucket, conflict):
     record = conflict()
     region.put(bucket, "k", "a later write")
     record.refresh_from_db()
@@ -116,7 +116,7 @@ def test_what_lost_can_be_brought_back_later(region, bucket, conflict):
     assert body_of(bucket, "k") == b"mine"
 
 
-def test_both_versions_can_be_kept(bucket, conflict):
+def test_conflict_can_be_resolved_by_keeping_both_versions(bucket, conflict):
     record = conflict()
     shown = conflicts.choose_value(record, "newest")
     conflicts.keep_value(record=record, value=shown, others_to="k (mine)", author="anna")
@@ -127,7 +127,7 @@ def test_both_versions_can_be_kept(bucket, conflict):
     assert ConflictRecord.objects.get(pk=other.pk).is_standing
 
 
-def test_a_delete_can_be_kept(bucket, conflict):
+def test_delete_conflict_can_be_resolved_either_way(bucket, conflict):
     record = conflict(is_delete=True)
     assert body_of(bucket, "k") is None
     conflicts.keep_value(
@@ -141,7 +141,7 @@ def test_a_delete_can_be_kept(bucket, conflict):
     assert ConflictRecord.objects.get(pk=again.pk).state == ConflictState.RESOLVED
 
 
-def test_a_decision_about_something_that_was_settled_meanwhile_is_refused(region, bucket, conflict):
+def test_decision_on_superseded_conflict_is_rejected_as_stale(region, bucket, conflict):
     record = conflict()
     region.put(bucket, "k", "a later write")
     with pytest.raises(StaleEdit):
@@ -149,7 +149,7 @@ def test_a_decision_about_something_that_was_settled_meanwhile_is_refused(region
     assert body_of(bucket, "k") == b"a later write"
 
 
-def test_many_are_settled_up_to_a_bound(bucket, conflict):
+def test_bulk_resolution_respects_limit(bucket, conflict):
     conflicts.save_strategy(bucket=bucket, kind=MERGE)
     for number in range(4):
         conflict(f"a/{number}")
@@ -167,7 +167,7 @@ def run(capsys, *arguments):
     return capsys.readouterr().out
 
 
-def test_the_command_lists_shows_and_resolves(bucket, conflict, capsys):
+def test_conflicts_command_lists_shows_and_resolves(bucket, conflict, capsys):
     record = conflict()
     assert f"{bucket.name}  k" in run(capsys, "list", "--bucket", bucket.name)
     told = json.loads(run(capsys, "show", record.identity[:8], "--json"))
@@ -181,7 +181,7 @@ def test_the_command_lists_shows_and_resolves(bucket, conflict, capsys):
             run(capsys, *wrong)
 
 
-def test_a_deleted_bucket_keeps_nothing(region, bucket, conflict):
+def test_removing_bucket_deletes_its_conflict_records(region, bucket, conflict):
     from replication.repair import garbage_collection
 
     conflict(is_delete=True)

@@ -1,4 +1,4 @@
-"""What a node copies from a member never keeps its own database busy for long."""
+"""A backfill from a member never locks the local database for long."""
 
 from replication.log import backfill
 from replication.log.core.envelope import decode_batch
@@ -7,7 +7,7 @@ from rs3gw.storage.models import ObjectVersion
 OBJECTS = 2 * backfill.JOIN_ROWS + 5
 
 
-def test_a_page_is_joined_in_several_transactions(region, bucket, monkeypatch):
+def test_backfill_page_is_applied_in_several_transactions(region, bucket, monkeypatch):
     for number in range(OBJECTS):
         region.put(bucket, f"k{number:03}")
     page = decode_batch(backfill.encode_page(0))

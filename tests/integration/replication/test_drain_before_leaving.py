@@ -1,4 +1,4 @@
-"""Before a node leaves, the members get all that only it has; and it says how much is left."""
+"""A leaving node delivers its pending changes to the members and reports its progress."""
 
 import pytest
 
@@ -45,7 +45,7 @@ def hands_over(monkeypatch):
 
 
 @pytest.mark.usefixtures("lane", "hands_over")
-def test_it_says_how_much_of_it_is_delivered():
+def test_drain_before_leaving_reports_progress():
     reports = Reports()
 
     drain.finish_members(reports)
@@ -54,12 +54,12 @@ def test_it_says_how_much_of_it_is_delivered():
 
 
 @pytest.mark.usefixtures("lane", "hands_over")
-def test_it_can_be_called_off_between_two_turns():
+def test_drain_before_leaving_can_be_cancelled():
     with pytest.raises(LeaveCancelled):
         drain.finish_members(Reports(limit=2))
 
 
-def test_what_is_sent_again_later_counts_and_what_is_parked_does_not(lane):
+def test_retries_count_as_unfinished_but_parked_events_do_not(lane):
     Lane.objects.update(cursor=3)
     first, second, _ = ReplicationEventRecord.objects.order_by("position")
     for event, state in ((first, DeliveryState.RETRY), (second, DeliveryState.PARKED)):
@@ -70,7 +70,7 @@ def test_what_is_sent_again_later_counts_and_what_is_parked_does_not(lane):
     }
 
 
-def test_a_lane_that_never_moves_is_given_up(lane, monkeypatch):
+def test_drain_before_leaving_fails_on_stalled_lane(lane, monkeypatch):
     monkeypatch.setattr(drain, "drain", lambda *_, **__: 0)
     monkeypatch.setattr(drain, "FINISH_STALL_SECONDS_MAX", 0)
     monkeypatch.setattr(drain, "FINISH_PAUSE_SECONDS", 0.01)

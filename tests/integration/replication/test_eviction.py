@@ -1,4 +1,4 @@
-"""Who is away for too long is evicted; what it brings back is judged."""
+"""A member that is offline for too long is evicted; its versions are reviewed when it returns."""
 
 import json
 from datetime import timedelta
@@ -55,7 +55,7 @@ def told(**section):
     return {**base, **section}
 
 
-def test_a_member_beyond_a_limit_is_evicted_and_holds_nothing(three, bucket, settings):
+def test_member_over_outbox_limit_is_evicted_and_loses_its_lanes(three, bucket, settings):
     settings.RS3GW_OUTBOX_MAX_EVENTS = 2
     for number in range(3):
         three.put(bucket, f"k{number}")
@@ -70,7 +70,7 @@ def test_a_member_beyond_a_limit_is_evicted_and_holds_nothing(three, bucket, set
     assert progress.of_region().common.silent == ()
 
 
-def test_a_part_without_majority_evicts_nobody(region, bucket, settings):
+def test_minority_partition_does_not_evict(region, bucket, settings):
     region.add("node-2", PEER, liveness="failed")
     region.add("node-3", THIRD, liveness="failed")
     lanes.ensure_lanes()
@@ -81,7 +81,7 @@ def test_a_part_without_majority_evicts_nobody(region, bucket, settings):
     assert not Eviction.objects.exists()
 
 
-def test_a_parked_event_is_no_reason_to_evict(three, bucket, settings):
+def test_parked_event_does_not_cause_eviction(three, bucket, settings):
     settings.RS3GW_OUTBOX_MAX_AGE_SECONDS = 1
     three.put(bucket, "k")
     lane = Lane.objects.filter(destination="node-3").first()
@@ -97,7 +97,7 @@ def test_a_parked_event_is_no_reason_to_evict(three, bucket, settings):
     assert not Eviction.objects.exists()
 
 
-def test_a_member_that_lacks_what_is_trimmed_is_evicted(three, bucket):
+def test_member_missing_trimmed_events_is_evicted(three, bucket):
     three.put(bucket, "k")
     ReplicationEventRecord.objects.all().delete()
     three.say("node-2")
@@ -106,7 +106,7 @@ def test_a_member_that_lacks_what_is_trimmed_is_evicted(three, bucket):
     assert "no longer kept" in Eviction.objects.get(node_id="node-3").reason
 
 
-def test_an_operator_may_evict_and_hears_why_not(three):
+def test_operator_can_evict_member_and_invalid_eviction_is_rejected(three):
     eviction.evict_member("node-3", reason="disk on fire", author="olga")
     assert Eviction.objects.get().decided_by == "olga"
     with pytest.raises(ControlError, match="already"):
@@ -115,7 +115,7 @@ def test_an_operator_may_evict_and_hears_why_not(three):
         eviction.evict_member(three.own.node_id, reason="", author="olga")
 
 
-def test_what_an_evicted_or_removed_node_sends_is_refused(three):
+def test_evicted_or_removed_sender_is_outdated(three):
     assert not progress.is_outdated("node-3")
     eviction.evict_member("node-3", reason="", author="olga")
     assert progress.is_outdated("node-3")
@@ -125,7 +125,7 @@ def test_what_an_evicted_or_removed_node_sends_is_refused(three):
     assert not progress.is_outdated("node-9")
 
 
-def test_an_eviction_spreads_and_ends_when_the_node_has_joined_again(three):
+def test_eviction_is_gossiped_and_ends_on_rejoin(three):
     eviction.save_from_gossip("node-2", told(evicted={"node-3": [5, "away"]}))
     assert open_ids() == {"node-3"}
     assert eviction.for_gossip()["evicted"] == {"node-3": [5, "away"]}
@@ -138,7 +138,7 @@ def test_an_eviction_spreads_and_ends_when_the_node_has_joined_again(three):
     assert open_ids() == set()
 
 
-def test_an_eviction_ends_with_a_new_disk_or_when_the_node_left(three):
+def test_eviction_ends_when_node_gets_new_disk_or_leaves(three):
     for field, value in (("actor", 13 << 8), ("state", "left")):
         Eviction.objects.all().delete()
         eviction.evict_member("node-3", reason="", author="olga")
@@ -151,13 +151,13 @@ def test_an_eviction_ends_with_a_new_disk_or_when_the_node_left(three):
 @pytest.mark.parametrize(
     "section", [None, [], {"evicted": 3}, told(frontiers=[1]), told(skipped={"": [[1, 2]]})]
 )
-def test_what_has_another_form_is_ignored(three, section):
+def test_malformed_eviction_gossip_is_ignored(three, section):
     eviction.save_from_gossip("node-2", section)
     assert not MemberFrontier.objects.exists()
     assert not Eviction.objects.exists()
 
 
-def test_a_word_is_stored_when_it_changed_and_not_too_often(three, monkeypatch):
+def test_frontier_reports_are_rate_limited(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
     progress.forget_member("node-2")
@@ -173,7 +173,7 @@ def test_a_word_is_stored_when_it_changed_and_not_too_often(three, monkeypatch):
     assert MemberFrontier.objects.count() == 1
 
 
-def test_a_gap_of_ones_own_log_may_be_told_closed(three):
+def test_gossip_closes_only_gaps_skipped_for_this_node(three):
     eviction.save_from_gossip(
         "node-2", told(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
@@ -181,7 +181,7 @@ def test_a_gap_of_ones_own_log_may_be_told_closed(three):
     assert THIRD not in progress.own_progress().frontiers
 
 
-def test_a_region_beyond_its_limit_holds_the_log_no_longer(three, bucket, settings):
+def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 1
     lane = Lane.objects.create(
         destination_kind=DestinationKind.REGION, destination="eu-west-1", shard=0
@@ -207,7 +207,7 @@ def hear_of_own_eviction(three):
     cluster_selectors.forget()
 
 
-def test_a_node_that_hears_of_its_eviction_joins_again_once(three):
+def test_node_notified_of_its_eviction_rejoins_once(three):
     hear_of_own_eviction(three)
     own = cluster_selectors.read().own
     assert (own.lifecycle, own.is_member) == (Lifecycle.STARTING, False)
@@ -221,7 +221,7 @@ def test_a_node_that_hears_of_its_eviction_joins_again_once(three):
     assert not progress.is_rejoining()
 
 
-def test_a_node_that_was_removed_while_away_joins_guarded(three):
+def test_node_removed_while_offline_rejoins_as_evicted(three):
     own = Node.objects.get(is_self=True)
     Node.objects.filter(pk=own.pk).update(is_member=False, state="starting")
     NodeTransition.objects.create(
@@ -268,7 +268,7 @@ def shown(bucket):
     )
 
 
-def test_what_nobody_knows_waits_in_quarantine_and_is_not_sent(three, bucket, member):
+def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, member):
     for key in ("unknown", "replaced", "there", "wins"):
         three.put(bucket, key)
     member.known = {
@@ -288,7 +288,7 @@ def test_what_nobody_knows_waits_in_quarantine_and_is_not_sent(three, bucket, me
     assert sum(row.high - row.low + 1 for row in SkippedEvent.objects.all()) == 4
 
 
-def test_what_was_written_after_the_notice_is_left_alone(three, bucket, member):
+def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
     hear_of_own_eviction(three)
     three.put(bucket, "new")
     assert returned_members.review(cluster_selectors.member("node-2")) == 0
@@ -299,13 +299,13 @@ def test_what_was_written_after_the_notice_is_left_alone(three, bucket, member):
     )
 
 
-def test_a_node_that_was_not_evicted_reviews_nothing(three, bucket, member):
+def test_node_that_was_not_evicted_quarantines_nothing(three, bucket, member):
     three.put(bucket, "k")
     assert returned_members.review(cluster_selectors.member("node-2")) == 0
     assert shown(bucket) == ["k"]
 
 
-def test_a_quarantined_object_is_written_again(three, bucket, member):
+def test_accepting_quarantined_object_writes_it_again(three, bucket, member):
     three.put(bucket, "k", "text")
     reviewed(three)
     row = QuarantinedVersion.objects.get()
@@ -318,7 +318,7 @@ def test_a_quarantined_object_is_written_again(three, bucket, member):
         eviction.accept_quarantined(row, author="olga")
 
 
-def test_a_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket, member):
+def test_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket, member):
     three.put(bucket, "k")
     reviewed(three)
     row = QuarantinedVersion.objects.get()
@@ -335,7 +335,7 @@ def test_a_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucke
     assert shown(again) == ["k"]
 
 
-def test_a_quarantined_object_replaces_nothing(three, bucket, member):
+def test_quarantined_object_does_not_overwrite_newer_object(three, bucket, member):
     three.put(bucket, "k")
     reviewed(three)
     three.put(bucket, "k", "newer")
@@ -347,7 +347,7 @@ def test_a_quarantined_object_replaces_nothing(three, bucket, member):
     assert (row.outcome, row.decided_by) == ("discarded", "olga")
 
 
-def test_the_body_of_a_quarantined_object_is_kept_until_it_is_discarded(three, bucket, member):
+def test_quarantined_body_is_kept_until_discarded(three, bucket, member):
     entry = three.put(bucket, "k", "text")
     reviewed(three)
     later = clock.now() + 10
@@ -357,7 +357,7 @@ def test_the_body_of_a_quarantined_object_is_kept_until_it_is_discarded(three, b
     assert garbage_collector.collect(now=later, grace_seconds=0) == 1
 
 
-def test_a_member_says_what_it_knows_of_a_value(three, bucket):
+def test_member_reports_its_state_of_each_queried_version(three, bucket):
     eviction.evict_member("node-2", reason="", author="olga")
     kept = three.put(bucket, "kept")
     gone = three.put(bucket, "gone")

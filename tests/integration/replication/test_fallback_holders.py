@@ -40,11 +40,11 @@ def takers_of(event, monkeypatch, *reachable):
     return set(found) - {here.node_id}
 
 
-def test_holders_that_can_be_reached_take_the_copies(event, monkeypatch):
+def test_reachable_holders_receive_the_body(event, monkeypatch):
     assert takers_of(event, monkeypatch, "east-2", "east-3") == {"east-2"}
 
 
-def test_another_stands_in_and_its_copy_is_enough_for_a_quorum(event, monkeypatch):
+def test_copy_on_fallback_holder_counts_towards_quorum(event, monkeypatch):
     assert takers_of(event, monkeypatch, "east-3") == {"east-3"}
     (takers,) = engine._body_takers(event).values()
     tracker = engine._body_tracker(takers, ReplicationMode.QUORUM)

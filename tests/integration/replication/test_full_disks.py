@@ -1,4 +1,4 @@
-"""An event that the database has no room for is sent again; one that makes no sense is parked."""
+"""An event that hits a full database is retried; an invalid event is parked."""
 
 import pytest
 from django.db import OperationalError
@@ -21,7 +21,7 @@ def node(db):
     [(OperationalError("database or disk is full"), "retry"), (ValueError("nonsense"), "parked")],
     ids=["no room", "nonsense"],
 )
-def test_what_becomes_of_an_event_that_cannot_be_applied(node, monkeypatch, error, code):
+def test_apply_error_maps_to_retry_or_parked(node, monkeypatch, error, code):
     def fail(*_):
         raise error
 

@@ -1,4 +1,4 @@
-"""What links did, as rows: written once a minute, put together, and deleted when it is old."""
+"""Link history: samples are written once a minute, rolled up, and deleted when old."""
 
 from datetime import timedelta
 
@@ -41,9 +41,7 @@ def lanes(settings):
     }
 
 
-def test_what_waits_is_counted_from_positions_and_summed_up_once(
-    lanes, django_assert_max_num_queries
-):
+def test_lane_overview_counts_pending_events_in_few_queries(lanes, django_assert_max_num_queries):
     with django_assert_max_num_queries(7):
         found = {status.lane.destination: status for status in selectors.lanes_overview()}
     assert {name: status.pending for name, status in found.items()} == {
@@ -58,7 +56,7 @@ def test_what_waits_is_counted_from_positions_and_summed_up_once(
     assert found["far"].lag_seconds == pytest.approx(97, abs=5)
 
 
-def test_where_much_waits_its_bytes_are_those_of_the_last_minute(lanes):
+def test_large_backlog_takes_pending_bytes_from_last_sample(lanes):
     def far():
         found = selectors.lanes_overview(events_read_max=5)
         return next(status for status in found if status.lane.destination == "far")
@@ -68,7 +66,7 @@ def test_where_much_waits_its_bytes_are_those_of_the_last_minute(lanes):
     assert far().pending_bytes == sum(range(103, 110))
 
 
-def test_a_minute_is_written_once(lanes):
+def test_link_samples_are_written_once_a_minute(lanes):
     lane_counters.arrived(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
     assert link_history.write_samples()
     assert not link_history.write_samples()
@@ -81,7 +79,7 @@ def test_a_minute_is_written_once(lanes):
     assert whole.oldest_seconds == pytest.approx(100, abs=5)
 
 
-def test_minutes_become_quarters_and_old_rows_go(lanes):
+def test_minute_samples_roll_up_into_quarter_hours_and_expire(lanes):
     begin = link_history.begin_of(clock.utcnow(), 900) - timedelta(days=2)
     for minute in (0, 1, 14, 15, 40, 60):
         Lane.objects.filter(destination="near").update(cursor=17 - minute // 15)

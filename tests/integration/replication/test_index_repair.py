@@ -1,4 +1,4 @@
-"""A damaged row of the index is taken again from a member that has it; nobody else's is lost."""
+"""A damaged index row is restored from a member; a row that no member has is kept."""
 
 import json
 from io import StringIO
@@ -66,7 +66,7 @@ def all_rows():
 
 
 @pytest.mark.parametrize("column", COLUMNS)
-def test_whatever_rots_is_as_it_was_again(member, bucket, put, column):
+def test_damage_in_any_column_is_repaired_from_member(member, bucket, put, column):
     entry = put("k")
     put("other")
     object_writes.set_attribute(
@@ -84,7 +84,7 @@ def test_whatever_rots_is_as_it_was_again(member, bucket, put, column):
     assert [row.repaired_at is None for row in noted] == ([] if column == "is_latest" else [False])
 
 
-def test_a_key_that_is_no_text_any_more_is_as_it_was_again(member, bucket, put):
+def test_key_with_invalid_utf8_is_repaired(member, bucket, put):
     if connection.vendor != "sqlite":
         # PostgreSQL takes no such bytes.
         return
@@ -105,7 +105,7 @@ def define_index(text):
         cursor.execute("PRAGMA writable_schema=RESET")
 
 
-def test_a_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, put):
+def test_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, put):
     if connection.vendor != "sqlite":
         # PostgreSQL does not look for index entries when it deletes a row.
         return
@@ -121,7 +121,7 @@ def test_a_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, p
     assert database.fetch_all("SELECT * FROM pragma_integrity_check", ()) == [("ok",)]
 
 
-def test_two_damaged_versions_of_one_key_are_mended_together(member, bucket, put):
+def test_two_damaged_versions_of_one_key_are_repaired_together(member, bucket, put):
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     first, second = put("k", "one"), put("k", "two")
     before = all_rows()
@@ -133,7 +133,7 @@ def test_two_damaged_versions_of_one_key_are_mended_together(member, bucket, put
     assert all_rows() == before
 
 
-def test_a_node_alone_keeps_the_row_until_a_person_gives_it_up(region, bucket, put, monkeypatch):
+def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket, put, monkeypatch):
     entry = put("k")
     rot("etag", entry.row_id)
     before = all_rows()
@@ -158,7 +158,7 @@ def test_a_node_alone_keeps_the_row_until_a_person_gives_it_up(region, bucket, p
     assert b"".join(bodies.open_body(selectors.find_entry(bucket, "k"))) == b"anew"
 
 
-def test_what_no_member_has_is_not_removed(member, bucket, put):
+def test_damaged_row_unknown_to_members_is_not_removed(member, bucket, put):
     put("other")
     member.remember(bucket)
     entry = put("k")
@@ -167,7 +167,7 @@ def test_what_no_member_has_is_not_removed(member, bucket, put):
     assert ObjectVersion.objects.filter(key="k").exists()
 
 
-def test_the_scrub_mends_rows_that_nobody_reads(member, bucket, put):
+def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     entries = [put(f"k{number}") for number in range(3)]
     before = all_rows()
     member.remember(bucket)
@@ -179,7 +179,7 @@ def test_the_scrub_mends_rows_that_nobody_reads(member, bucket, put):
     assert all_rows() == before
 
 
-def test_a_change_that_meets_a_damaged_row_arrives_with_the_next_try(member, region, bucket, put):
+def test_change_to_damaged_row_is_applied_on_retry(member, region, bucket, put):
     entry = put("k")
     member.remember(bucket)
     rot("context", entry.row_id)

@@ -39,13 +39,13 @@ def computed_anew():
     return kept()
 
 
-def test_the_arithmetic_never_changes():
+def test_span_sums_match_known_values():
     assert sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"}) == {(512, 1): 886338533108723}
     assert runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_sums_follow_writes_while_an_old_database_gets_them(bucket, seed, monkeypatch):
+def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monkeypatch):
     monkeypatch.setattr(index_sums, "RECOUNT_ROWS", 3)
     monkeypatch.setattr(index_sums, "FOLD_ROWS", 4)
     rng = random.Random(seed)
@@ -68,7 +68,7 @@ def test_sums_follow_writes_while_an_old_database_gets_them(bucket, seed, monkey
     assert kept() == computed_anew() != set()
 
 
-def test_sums_follow_entries_into_another_bucket_and_go_with_it(bucket):
+def test_sums_follow_moved_entries_and_are_deleted_with_bucket(bucket):
     before = kept()
     other = bucket_writes.create_bucket(name="other")
     ObjectVersion.objects.update(bucket=other)
@@ -77,7 +77,7 @@ def test_sums_follow_entries_into_another_bucket_and_go_with_it(bucket):
     assert kept() == set()
 
 
-def test_a_dropped_trigger_comes_back_with_the_next_comparison(bucket):
+def test_dropped_trigger_is_recreated_on_next_update(bucket):
     table = " ON storage_objectversion" if connection.vendor == "postgresql" else ""
     with connection.cursor() as cursor:
         cursor.execute(f"DROP TRIGGER storage_objectversion_sum_insert{table}")
@@ -88,7 +88,7 @@ def test_a_dropped_trigger_comes_back_with_the_next_comparison(bucket):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_writers_and_several_workers_run_at_once(bucket, caplog):
+def test_sums_stay_correct_with_concurrent_writers_and_workers(bucket, caplog):
     def repeat(number):
         try:
             for turn in range(25):

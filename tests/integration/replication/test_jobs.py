@@ -1,4 +1,4 @@
-"""A job of any kind keeps its position, has one worker at a time, and says what went wrong."""
+"""A job of any kind keeps its position, has one worker at a time, and reports its errors."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def job(region, one_shard, monkeypatch):
     return controls.start(Order(kind="resync", bucket="photos"), "asked for", author="olga")
 
 
-def test_a_job_is_done_in_turns(job):
+def test_job_progresses_step_by_step_until_done(job):
     assert (job.name, str(job)) == ("resync:photos", "Copy what a region missed: photos")
     for done in range(1, len(KEYS) + 1):
         work_on(job)
@@ -52,7 +52,7 @@ def test_only_one_process_works_on_a_job(job):
     assert Turn.take(job) is not None
 
 
-def test_what_is_done_while_a_job_is_paused_counts(job):
+def test_progress_saved_after_pause_is_kept(job):
     turn = Turn.take(CopyJob.objects.get())
     controls.pause(job, author="ann")
     turn.job.cursor_key = "k3"
@@ -67,7 +67,7 @@ def test_what_is_done_while_a_job_is_paused_counts(job):
     assert job.cursor_key == "k4"
 
 
-def test_who_worked_on_a_job_before_it_began_anew_changes_nothing(job):
+def test_stale_worker_cannot_modify_restarted_job(job):
     turn = Turn.take(CopyJob.objects.get())
     again = controls.start(Order(kind="resync", bucket="photos"), "once more", is_anew=True)
     turn.job.cursor_key = "k3"
@@ -78,7 +78,7 @@ def test_who_worked_on_a_job_before_it_began_anew_changes_nothing(job):
 
 
 @pytest.mark.parametrize(("ends", "state"), [(False, "running"), (True, "failed")])
-def test_an_error_is_shown(db, monkeypatch, ends, state):
+def test_job_records_its_last_error(db, monkeypatch, ends, state):
     def fail(turn):
         raise ControlError("The disk is full.")
 

@@ -1,4 +1,4 @@
-"""A worker stays at a lane while changes follow each other, and loses nothing by it."""
+"""A worker keeps its lane lease across consecutive changes, without losing any."""
 
 import threading
 from dataclasses import replace
@@ -68,7 +68,7 @@ def drain_and_stay():
     return drain.drain(lane().pk, stays=True)
 
 
-def test_changes_that_follow_each_other_cost_no_commit_each(region, bucket, taker, meanwhile):
+def test_consecutive_changes_do_not_each_update_lane_row(region, bucket, taker, meanwhile):
     region.put(bucket, "one")
     meanwhile += [lambda: region.put(bucket, "two"), lambda: region.put(bucket, "three")]
     with CaptureQueriesContext(connection) as queries:
@@ -80,7 +80,7 @@ def test_changes_that_follow_each_other_cost_no_commit_each(region, bucket, take
     assert lanes.due_lane_ids() == []
 
 
-def test_a_region_is_connected_to_again_only_when_its_rules_change(
+def test_region_connection_is_reused_until_rules_change(
     region, bucket, taker, meanwhile, monkeypatch
 ):
     connections = []
@@ -108,13 +108,13 @@ def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkey
     assert max(sizes) == 5
 
 
-def test_a_batch_leaves_room_for_the_objects_behind_changed_tags(taker):
+def test_batch_reserves_room_for_objects_when_rule_filters_by_tag(taker):
     assert routing.region_route("eu").events_max == EVENTS_MAX
     BucketReplicationConfig.objects.update(filter={"tags": {"copy": "yes"}})
     assert 2 * routing.region_route("eu").events_max <= EVENTS_MAX
 
 
-def test_a_failure_that_is_over_does_not_come_back_when_the_other_side_is_busy(
+def test_busy_response_does_not_restore_cleared_lane_error(
     region, bucket, taker, meanwhile, monkeypatch
 ):
     def is_busy(_):
@@ -133,9 +133,7 @@ def test_a_failure_that_is_over_does_not_come_back_when_the_other_side_is_busy(
     assert (lane().attempts, lane().last_error) == (0, "")
 
 
-def test_what_a_killed_worker_had_not_noted_is_sent_once_more(
-    region, bucket, taker, meanwhile, monkeypatch
-):
+def test_unsaved_progress_of_killed_worker_is_resent(region, bucket, taker, meanwhile, monkeypatch):
     region.put(bucket, "one")
     with monkeypatch.context() as killed:
         killed.setattr(drain.LeasedLane, "close", lambda _: None)
@@ -148,7 +146,7 @@ def test_what_a_killed_worker_had_not_noted_is_sent_once_more(
     assert taker.keys == ["one", "one"]
 
 
-def test_a_lane_that_is_paused_meanwhile_goes_on_where_it_was(region, bucket, taker, meanwhile):
+def test_lane_paused_while_leased_resumes_at_its_cursor(region, bucket, taker, meanwhile):
     def pause():
         Lane.objects.update(state=LaneState.PAUSED)
         region.put(bucket, "two")
@@ -162,7 +160,7 @@ def test_a_lane_that_is_paused_meanwhile_goes_on_where_it_was(region, bucket, ta
     assert taker.keys == ["one", "two"]
 
 
-def test_a_lane_that_has_to_begin_again_meanwhile_does(region, bucket, taker, meanwhile):
+def test_lane_restarted_while_leased_resends_from_start(region, bucket, taker, meanwhile):
     def rejoin_as_new():
         lanes.restart_region_lanes("eu")
         region.put(bucket, "two")
@@ -182,7 +180,7 @@ def held(transactional_db, monkeypatch):
     hold.close()
 
 
-def test_changes_go_on_while_the_row_of_their_lane_waits_for_other_writers(held, monkeypatch):
+def test_sending_continues_while_lane_row_update_is_blocked(held, monkeypatch):
     others_are_done, write = threading.Event(), lanes.update_leased
 
     def write_late(*words, **fields):
@@ -198,7 +196,7 @@ def test_changes_go_on_while_the_row_of_their_lane_waits_for_other_writers(held,
     assert (lane().cursor, lane().events_delivered) == (2, 2)
 
 
-def test_a_lease_that_is_lost_meanwhile_ends_the_sending(held):
+def test_lost_lease_stops_sending(held):
     lanes.restart_region_lanes("eu")
     held.advance(1, 1)
     with pytest.raises(links.NotTried):

@@ -1,4 +1,4 @@
-"""The doorbell asks for each change which lanes it is about: cheaply, and rightly."""
+"""The doorbell finds the lanes to wake for each change, cheaply and correctly."""
 
 from datetime import timedelta
 
@@ -31,23 +31,23 @@ def in_seconds(seconds):
     return clock.utcnow() + timedelta(seconds=seconds)
 
 
-def test_a_lane_with_something_new_is_called(grown):
+def test_lane_with_new_events_is_woken(grown):
     assert lanes.waiting_lane_ids([grown.shard]) == [grown.pk]
     assert lanes.waiting_lane_ids([grown.shard + 1]) == []
 
 
-def test_a_lane_that_is_held_rests_or_is_paused_is_not(grown):
+def test_leased_paused_or_backing_off_lane_is_not_woken(grown):
     assert change(grown, lease_until=in_seconds(30)) == []
     assert change(grown, lease_until=in_seconds(-1), next_attempt_at=in_seconds(30)) == []
     assert change(grown, next_attempt_at=in_seconds(-1)) == [grown.pk]
     assert change(grown, state=LaneState.PAUSED) == []
 
 
-def test_a_moment_that_a_wrong_clock_noted_does_not_stop_it(grown):
+def test_retry_time_from_wrong_clock_does_not_block_wakeup(grown):
     assert change(grown, next_attempt_at=in_seconds(86400)) == [grown.pk]
 
 
-def test_lanes_to_members_wait_while_the_node_joins_again(grown):
+def test_member_lanes_are_not_woken_while_node_rejoins(grown):
     assert change(grown, destination_kind="member") == [grown.pk]
     assert lanes.waiting_lane_ids([grown.shard], for_members=False) == []
     Eviction.objects.create(

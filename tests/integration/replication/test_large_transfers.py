@@ -1,4 +1,4 @@
-"""Large bodies and narrow limits hold up nothing else, and nothing of them is lost."""
+"""Large bodies and low bandwidth limits block no other changes, and nothing is lost."""
 
 import pytest
 
@@ -73,7 +73,7 @@ def waiting():
     return sum(status.pending for status in selectors.lanes_overview())
 
 
-def test_what_is_small_passes_what_is_large(region, bucket, taker):
+def test_small_changes_overtake_large_transfers(region, bucket, taker):
     region.put(bucket, "large", LARGE)
     region.put(bucket, "medium", MEDIUM)
     region.put(bucket, "small")
@@ -89,7 +89,7 @@ def test_what_is_small_passes_what_is_large(region, bucket, taker):
     assert sum(lane.bytes_delivered for lane in Lane.objects.all()) > len(LARGE) + len(MEDIUM)
 
 
-def test_the_log_keeps_what_is_still_to_be_carried(region, bucket, taker):
+def test_log_keeps_events_of_pending_large_transfers(region, bucket, taker):
     region.put(bucket, "large", LARGE)
     drain_all()
     garbage_collection.trim_log(before=clock.utcnow())
@@ -98,7 +98,7 @@ def test_the_log_keeps_what_is_still_to_be_carried(region, bucket, taker):
     assert taker.keys == ["large"]
 
 
-def test_what_was_deleted_before_its_turn_is_not_sent(region, bucket, taker):
+def test_large_object_deleted_before_transfer_is_not_sent(region, bucket, taker):
     region.put(bucket, "k", LARGE)
     drain_all()
     region.delete(bucket, "k")
@@ -107,7 +107,7 @@ def test_what_was_deleted_before_its_turn_is_not_sent(region, bucket, taker):
     assert not Delivery.objects.exists()
 
 
-def test_a_rule_without_bandwidth_left_holds_up_no_other(region, bucket, taker):
+def test_throttled_rule_does_not_block_other_rules(region, bucket, taker):
     other = bucket_writes.create_bucket(name="other")
     save_rule("other-to-eu", "other")
     narrow = save_rule(bandwidth_bytes_per_second=1024)
@@ -122,7 +122,7 @@ def test_a_rule_without_bandwidth_left_holds_up_no_other(region, bucket, taker):
     assert taker.keys == ["now", "late"]
 
 
-def test_a_paused_rule_waits_and_goes_on(region, bucket, taker):
+def test_paused_rule_sends_only_after_resume(region, bucket, taker):
     save_rule(is_paused=True)
     region.put(bucket, "k")
     drain_all()
@@ -134,7 +134,7 @@ def test_a_paused_rule_waits_and_goes_on(region, bucket, taker):
     assert taker.keys == ["k"]
 
 
-def test_a_worker_that_stops_leaves_a_body_for_later(region, bucket, taker):
+def test_stopping_worker_leaves_large_transfer_for_retry(region, bucket, taker):
     region.put(bucket, "large", LARGE)
     drain_all()
     stopping.begin()

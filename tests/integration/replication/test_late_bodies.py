@@ -1,4 +1,4 @@
-"""A write whose body nobody keeps any more arrives when something newer stands in its place.
+"""A write whose body is gone everywhere is accepted if a newer change has superseded it.
 
 Its sender was cut off for longer than it keeps bodies that nothing needs, or its clock jumped.
 """
@@ -65,7 +65,7 @@ def become_another_node():
         model.objects.all().delete()
 
 
-def test_a_write_that_was_replaced_needs_no_body(region, change, records):
+def test_superseded_write_needs_no_body(region, change, records):
     first, second = change(region.put, "k", "one"), change(region.put, "k", "two")
     become_another_node()
     assert arrive(first, records) == "need_body"
@@ -74,14 +74,14 @@ def test_a_write_that_was_replaced_needs_no_body(region, change, records):
     assert arrive(first, records) == "duplicate"
 
 
-def test_a_write_that_was_deleted_needs_no_body(region, change, records):
+def test_deleted_write_needs_no_body(region, change, records):
     written, deleted = change(region.put, "k", "one"), change(region.delete, "k")
     become_another_node()
     assert arrive(deleted, records) == "applied"
     assert arrive(written, records) == "superseded"
 
 
-def test_a_write_into_a_bucket_that_was_deleted_needs_no_body(region, bucket, change, records):
+def test_write_to_deleted_bucket_needs_no_body(region, bucket, change, records):
     written, _ = change(region.put, "k", "one"), change(region.delete, "k")
     gone = change(lambda bucket: bucket_writes.delete_bucket(bucket=bucket))
     become_another_node()
@@ -89,7 +89,7 @@ def test_a_write_into_a_bucket_that_was_deleted_needs_no_body(region, bucket, ch
     assert arrive(written, records) == "stale_bucket"
 
 
-def test_a_write_that_stands_beside_another_needs_its_body(region, bucket, change, records):
+def test_concurrent_write_needs_its_body(region, bucket, change, records):
     written = change(region.put, "k", "one")
     for model in (ObjectVersion, InlineBody):
         model.objects.all().delete()

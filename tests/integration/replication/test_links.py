@@ -1,4 +1,4 @@
-"""Breakers are rows that both processes see, and lanes keep to them."""
+"""Circuit breakers are rows shared by both processes, and lanes obey them."""
 
 from datetime import timedelta
 from types import SimpleNamespace
@@ -48,7 +48,7 @@ def lane(**fields):
     return Lane.objects.create(destination_kind="member", destination="node-2", **fields)
 
 
-def test_a_row_is_written_when_the_breaker_opens_and_not_before(django_assert_num_queries):
+def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     links.get(KEY)
     with django_assert_num_queries(0):
         fail(node_settings.RS3GW_BREAKER_FAILURES - 1)
@@ -71,14 +71,14 @@ def test_only_one_of_two_processes_gets_the_probe():
     assert links.permission(KEY) is Permission.SEND
 
 
-def test_two_that_both_believe_the_probe_is_due_do_not_both_get_it():
+def test_due_probe_can_be_claimed_only_once():
     fail(5)
     move_probe(-1)
     assert links._claim_probe(KEY, clock.now()) is True
     assert links._claim_probe(KEY, clock.now()) is False
 
 
-def test_hearing_of_a_member_wakes_its_lanes_for_a_probe():
+def test_message_from_member_wakes_its_lanes_for_probe():
     resting = lane(next_attempt_at=clock.utcnow() + timedelta(minutes=4))
     fail(5)
     links.on_member_message("node-2")
@@ -88,7 +88,7 @@ def test_hearing_of_a_member_wakes_its_lanes_for_a_probe():
     assert links.permission(KEY) is Permission.PROBE
 
 
-def test_hearing_of_a_member_that_answers_with_errors_changes_nothing():
+def test_message_from_member_returning_errors_does_not_advance_probe():
     fail(5, outcome=Outcome.FAILED)
     before = row().probe_at
     links.on_member_message("node-2")
@@ -97,7 +97,7 @@ def test_hearing_of_a_member_that_answers_with_errors_changes_nothing():
     assert row().probe_at < before
 
 
-def test_a_failed_member_is_left_alone_at_once():
+def test_member_failure_opens_its_breakers_immediately():
     identity.ensure()
     clock_shards.init_clock()
     hooks.node_state_changed("node-2", "failed")
@@ -108,7 +108,7 @@ def test_a_failed_member_is_left_alone_at_once():
     assert links.is_skipped("node-2")
 
 
-def test_a_lane_rests_while_its_link_is_open(monkeypatch):
+def test_lane_waits_while_breaker_is_open(monkeypatch):
     fail(5)
     resting = lane()
     monkeypatch.setattr(drain, "route_of", lambda lane: object())
@@ -118,7 +118,7 @@ def test_a_lane_rests_while_its_link_is_open(monkeypatch):
     assert resting.attempts == 0
 
 
-def test_a_stream_in_which_nothing_is_due_ends_its_probe(monkeypatch):
+def test_stream_with_nothing_due_still_completes_probe(monkeypatch):
     route = SimpleNamespace(connect=lambda: SimpleNamespace(ping=lambda: None), events_max=10)
     monkeypatch.setattr(large_transfers, "route_of", lambda lane: route)
     resting = lane()
@@ -131,7 +131,7 @@ def test_a_stream_in_which_nothing_is_due_ends_its_probe(monkeypatch):
     assert row().state == "closed"
 
 
-def test_a_busy_peer_gets_half_and_loses_nothing():
+def test_busy_response_halves_window_without_counting_as_failure():
     busy = cluster_transport.PeerRefused("a:1", 429, b"", retry_after_seconds=3)
     held = lanes.take_lease(lane(cursor=7).pk, clock.utcnow())
     drain._back_off(held, busy)
@@ -143,14 +143,14 @@ def test_a_busy_peer_gets_half_and_loses_nothing():
     assert links.get(KEY).state is BreakerState.CLOSED
 
 
-def test_a_lost_lease_says_nothing_of_the_peer():
+def test_lost_lease_does_not_count_as_peer_failure():
     held = lanes.take_lease(lane().pk, clock.utcnow())
     for _ in range(10):
         drain._back_off(held, links.NotTried("The lease was lost."))
     assert links.get(KEY).failures == 0
 
 
-def test_a_peer_that_comes_back_begins_with_a_tenth():
+def test_recovered_peer_starts_with_a_tenth_of_the_window():
     fail(5)
     move_probe(-1)
     assert links.permission(KEY) is Permission.PROBE
@@ -160,12 +160,12 @@ def test_a_peer_that_comes_back_begins_with_a_tenth():
     assert deliveries.window(KEY).of(500) == 50
 
 
-def test_a_refusal_to_know_us_is_told_and_not_repeated():
+def test_unauthorized_response_opens_breaker_as_config_error():
     links.record(KEY, links.outcome_of(cluster_transport.PeerRefused("a:1", 401, b"")), "401")
     assert (row().state, row().cause) == ("open", "config_error")
 
 
-def test_a_person_can_hold_a_link_for_a_while():
+def test_operator_can_force_breaker_state_temporarily():
     fail(5)
     operator_actions.force_link(row(), is_open=False, seconds=60, author="ann")
     links.forget()
@@ -179,7 +179,7 @@ def test_a_person_can_hold_a_link_for_a_while():
         operator_actions.force_link(row(), is_open=True, seconds=10**9, author="ann")
 
 
-def test_each_destination_has_its_links_and_those_that_left_have_none():
+def test_link_rows_exist_only_for_current_destinations():
     gone = lane()
     Lane.objects.create(destination_kind="region", destination="west")
     links.ensure_rows()
@@ -194,7 +194,7 @@ def test_each_destination_has_its_links_and_those_that_left_have_none():
     assert set(PeerLink.objects.values_list("destination", flat=True)) == {"west"}
 
 
-def test_a_clock_that_was_set_back_does_not_keep_a_link_open_for_hours():
+def test_clock_set_back_does_not_keep_breaker_open():
     fail(5)
     move_probe(3600 * 5)
     assert links.permission(KEY) is Permission.PROBE

@@ -1,4 +1,4 @@
-"""What a request about an upload leaves undone is finished by the next one, or in time."""
+"""An unfinished multipart request is finished by the next request or in the background."""
 
 import uuid
 from datetime import timedelta
@@ -60,7 +60,7 @@ def cut_off(monkeypatch, settings):
         yield patch.undo
 
 
-def test_a_completion_that_too_few_confirmed_is_not_called_done(upload, named, cut_off):
+def test_completion_without_quorum_is_indeterminate_until_confirmed(upload, named, cut_off):
     for attempt in (complete, again):
         with pytest.raises(WriteIndeterminate):
             attempt(upload, named)
@@ -70,7 +70,7 @@ def test_a_completion_that_too_few_confirmed_is_not_called_done(upload, named, c
     assert EndedUpload.objects.get().is_confirmed
 
 
-def test_a_completion_that_nobody_repeats_is_confirmed_in_time(upload, named, cut_off):
+def test_unconfirmed_completion_is_confirmed_in_background(upload, named, cut_off):
     with pytest.raises(WriteIndeterminate):
         complete(upload, named)
     cut_off()
@@ -81,7 +81,9 @@ def test_a_completion_that_nobody_repeats_is_confirmed_in_time(upload, named, cu
     assert EndedUpload.objects.get().is_confirmed
 
 
-def test_another_node_says_that_a_completion_is_not_confirmed(upload, named, monkeypatch):
+def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
+    upload, named, monkeypatch
+):
     complete(upload, named)
     ended = {**multipart_uploads.describe(upload.upload_id)["ended"], "is_confirmed": False}
     EndedUpload.objects.all().delete()
@@ -99,13 +101,13 @@ def test_completing_with_other_parts_is_not_a_repetition(upload, named):
     assert again(upload, [(2, named[0][1])]) is None
 
 
-def test_a_part_that_comes_too_late_is_refused(upload, named):
+def test_part_uploaded_after_abort_is_rejected(upload, named):
     multipart_uploads.abort_upload(upload=upload)
     with pytest.raises(NoSuchUpload):
         stored.put_part(upload=upload, number=2, body=blobs.stage([b"late"]))
 
 
-def test_an_end_is_kept_until_everybody_heard_of_it(upload, named):
+def test_ended_upload_is_kept_until_all_members_are_notified(upload, named):
     complete(upload, named)
     EndedUpload.objects.update(untold=["away"])
     tomorrow = clock.utcnow() + timedelta(days=1)
@@ -117,7 +119,7 @@ def test_an_end_is_kept_until_everybody_heard_of_it(upload, named):
     assert not EndedUpload.objects.exists()
 
 
-def test_the_end_of_an_upload_is_found_in_the_log(upload, named):
+def test_upload_completion_event_is_found_in_log(upload, named):
     entry = complete(upload, named)
     event = ReplicationEvent.put_object(
         bucket="photos", key="k", etag=entry.etag, size=4, content_type="", metadata={}
@@ -125,7 +127,7 @@ def test_the_end_of_an_upload_is_found_in_the_log(upload, named):
     assert event_log.find(event).event.seq == entry.seq
 
 
-def test_older_nodes_are_not_told_of_checksums_that_they_cannot_compute(bucket):
+def test_upload_record_omits_checksums_that_older_nodes_cannot_compute(bucket):
     def told(algorithm, kind):
         new = NewUpload("k", ObjectHeaders(), checksum_algorithm=algorithm, checksum_type=kind)
         upload = stored.create_upload(bucket=bucket, new=new)

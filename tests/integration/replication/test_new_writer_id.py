@@ -39,7 +39,7 @@ def _dots():
     return list(rows.values_list("actor", "seq", "position"))
 
 
-def test_changes_after_it_count_from_one_and_stand_behind_the_old_ones(node):
+def test_new_writer_id_restarts_sequence_and_continues_log(node):
     bucket_writes.create_bucket(name="one", owner="root")
     bucket_writes.create_bucket(name="two", owner="root")
 
@@ -51,7 +51,7 @@ def test_changes_after_it_count_from_one_and_stand_behind_the_old_ones(node):
     assert selectors.frontiers() == {node.actor: 2, actor: 1}
 
 
-def test_a_node_is_behind_when_a_peer_has_more_of_what_it_wrote(node):
+def test_node_is_behind_when_peer_has_more_of_its_writes(node):
     bucket_writes.create_bucket(name="one", owner="root")
 
     assert not writer_ids.is_behind({})
@@ -59,7 +59,7 @@ def test_a_node_is_behind_when_a_peer_has_more_of_what_it_wrote(node):
     assert writer_ids.is_behind({node.actor: 2})
 
 
-def test_a_node_that_had_confirmed_more_than_it_holds_is_an_old_copy(node, monkeypatch):
+def test_node_holding_less_than_it_reported_is_an_old_copy(node, monkeypatch):
     AppliedActor.objects.create(actor=512, frontier=4, islands=[])
     peer = NodeInfo(node_id="b", address="b:9001", state="active", last_seen=clock.utcnow())
     answer = {"512": 9}
@@ -78,7 +78,7 @@ def test_a_node_that_had_confirmed_more_than_it_holds_is_an_old_copy(node, monke
     assert writer_ids.is_old_copy([peer])
 
 
-def test_a_member_is_told_how_far_it_had_said_to_be(node):
+def test_frontier_endpoint_returns_callers_last_reported_frontier(node):
     MemberFrontier.objects.create(
         node_id="b", actor=512, incarnation=3, frontiers={"768": 7}, told_at=clock.utcnow()
     )
@@ -92,14 +92,14 @@ def test_a_member_is_told_how_far_it_had_said_to_be(node):
     assert told(told="1024") == {}
 
 
-def test_peers_tell_the_highest_number_gaps_or_not(node):
+def test_highest_applied_sequence_ignores_gaps(node):
     AppliedActor.objects.create(actor=512, frontier=4, islands=[[7, 9]])
     AppliedActor.objects.create(actor=768, frontier=2, islands=[])
 
     assert selectors.highest_applied() == {512: 9, 768: 2, node.actor: 0}
 
 
-def test_what_others_had_of_the_old_id_is_kept_beside_its_own(node):
+def test_renewal_merges_own_and_received_sequences_of_old_id(node):
     bucket_writes.create_bucket(name="one", owner="root")
     AppliedActor.objects.create(actor=node.actor, frontier=0, islands=[[4, 5]])
 
@@ -109,7 +109,7 @@ def test_what_others_had_of_the_old_id_is_kept_beside_its_own(node):
     assert (row.frontier, row.islands) == (1, [[4, 5]])
 
 
-def test_a_crash_between_database_and_file_is_completed_by_the_next_start(node):
+def test_renewal_interrupted_after_commit_is_completed_on_restart(node):
     identity.propose(identity.Identity(node_id=node.node_id, actor=node.actor + 256))
     with transaction.atomic():
         clock_shards.change_actor(node.actor + 256)
@@ -119,7 +119,7 @@ def test_a_crash_between_database_and_file_is_completed_by_the_next_start(node):
     assert identity.load().actor == node.actor + 256
 
 
-def test_a_crash_before_the_database_changed_leaves_all_as_it_was(node):
+def test_renewal_interrupted_before_commit_keeps_old_id(node):
     identity.propose(identity.Identity(node_id=node.node_id, actor=node.actor + 256))
 
     clock_shards.init_clock()
@@ -127,14 +127,14 @@ def test_a_crash_before_the_database_changed_leaves_all_as_it_was(node):
     assert identity.load() == node
 
 
-def test_a_database_of_another_data_directory_is_still_refused(node):
+def test_database_of_another_data_directory_is_still_refused(node):
     ClockShard.objects.filter(shard=0).update(actor=node.actor + 512)
 
     with pytest.raises(IdentityError):
         clock_shards.init_clock()
 
 
-def test_another_process_sees_the_new_id_with_the_next_look_at_the_members(node):
+def test_other_process_sees_new_id_after_membership_refresh(node):
     cluster_selectors.read()
     kept = identity.load()
     identity._write_durably(
@@ -147,7 +147,7 @@ def test_another_process_sees_the_new_id_with_the_next_look_at_the_members(node)
     assert identity.load().actor == node.actor + 256
 
 
-def test_a_removed_node_refuses_writes_and_keeps_its_log(node, settings):
+def test_removed_node_refuses_writes_and_keeps_its_log(node, settings):
     settings.RS3GW_CLUSTER_ENABLED = True
     bucket_writes.create_bucket(name="one", owner="root")
     RemovedNode.objects.create(

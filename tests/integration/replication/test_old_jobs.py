@@ -20,7 +20,7 @@ def migrate(target):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_jobs_of_release_0_1_are_kept():
+def test_jobs_of_release_0_1_survive_migration():
     old, now = migrate(BEFORE), clock.utcnow()
     try:
         old.get_model("replication", "Comparison").objects.create(

@@ -68,7 +68,7 @@ def pair(settings):
     return token
 
 
-def test_both_regions_know_each_other_and_one_key(wire, settings):
+def test_pairing_registers_both_regions_with_shared_key(wire, settings):
     pair(settings)
     keys = {
         row.name: pairing_keys.keys_of(row.name).current for row in ReplicationRegion.objects.all()
@@ -78,7 +78,7 @@ def test_both_regions_know_each_other_and_one_key(wire, settings):
     assert PairingInvite.objects.get().used_by == THERE
 
 
-def test_a_token_is_good_for_one_region_and_for_a_time(wire, settings):
+def test_invite_token_is_single_use_and_expires(wire, settings):
     token = pair(settings)
     settings.RS3GW_REGION = THERE
     with pytest.raises(ControlError, match="refuses"):
@@ -92,7 +92,7 @@ def test_a_token_is_good_for_one_region_and_for_a_time(wire, settings):
     assert not pairing.invite_secrets(late.invite_id)
 
 
-def test_a_rotation_shuts_nobody_out(wire, settings, monkeypatch):
+def test_key_rotation_accepts_old_and_new_key(wire, settings, monkeypatch):
     pair(settings)
     old = pairing_keys.signing_secret(THERE)
     pairing.take_next_key(THERE, "n" * 43)
@@ -104,7 +104,7 @@ def test_a_rotation_shuts_nobody_out(wire, settings, monkeypatch):
     assert old in pairing_keys.accepted_secrets(THERE)
 
 
-def test_users_are_shared_when_both_regions_say_so(wire, settings, monkeypatch):
+def test_users_are_shared_only_when_both_regions_agree(wire, settings, monkeypatch):
     pair(settings)
     there = ReplicationRegion.objects.get(name=THERE)
     key, secret = access_keys.create_access_key(name="app")
@@ -138,7 +138,7 @@ def receive(settings, event):
     return result.code
 
 
-def test_a_stranger_is_refused(wire, settings):
+def test_pairing_request_without_valid_invite_returns_401(wire, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     stranger = PeerCaller("far-1", "s" * 43)
     body = json.dumps({"region": THERE, "endpoints": ["127.0.0.2:9"]}).encode()
@@ -146,7 +146,7 @@ def test_a_stranger_is_refused(wire, settings):
     assert stranger.send("POST", "/_cluster/pair", body, headers).status_code == 401
 
 
-def test_a_token_is_tried_without_being_used(wire, settings):
+def test_connection_test_does_not_consume_invite_token(wire, settings):
     wish = connecting.RegionDraft(token=pairing.invite_region())
     settings.RS3GW_REGION = THERE
     (found,) = connecting.try_region(wish)

@@ -13,7 +13,7 @@ README = Path(__file__).resolve().parents[3] / "replication" / "README.md"
 
 
 @pytest.mark.django_db(transaction=True)
-def test_every_example_runs(capsys):
+def test_every_readme_example_runs(capsys):
     clock_shards.init_clock()
     bucket = bucket_writes.create_bucket(name="test")
     bucket_writes.create_bucket(name="my-bucket")

@@ -1,4 +1,4 @@
-"""A node that is behind asks the others before it denies a key or a bucket."""
+"""A lagging node queries its peers before it reports a key or bucket as missing."""
 
 import json
 
@@ -54,7 +54,7 @@ def asked(what, outcome):
     return REGISTRY.get_sample_value("rs3gw_missing_asked_total", labels) or 0
 
 
-def test_a_node_that_lacks_nothing_asks_nobody(region, others, bucket, django_assert_num_queries):
+def test_up_to_date_node_does_not_query_peers(region, others, bucket, django_assert_num_queries):
     is_up_to_date()
     assert read_repair.seek_key(bucket, "k") is False
     with django_assert_num_queries(0):
@@ -62,7 +62,7 @@ def test_a_node_that_lacks_nothing_asks_nobody(region, others, bucket, django_as
     assert others.asked == 0
 
 
-def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, monkeypatch):
+def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypatch):
     region.put(bucket, "k", "text")
     others.answer = quorum_reads.answer(bucket, "k", "")
     forget_key(bucket, "k")
@@ -77,7 +77,7 @@ def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, mo
     assert (others.asked, asked("key", "found") - before) == (1, 1)
 
 
-def test_what_has_come_since_the_last_gossip_ends_the_asking(region, others, bucket, monkeypatch):
+def test_peer_queries_stop_once_node_catches_up(region, others, bucket, monkeypatch):
     is_up_to_date()
     read_repair.note_frontiers("east-2", {FOREIGN: 1})
     let_pass(monkeypatch, MOMENT_SECONDS)
@@ -86,7 +86,7 @@ def test_what_has_come_since_the_last_gossip_ends_the_asking(region, others, buc
     assert not read_repair.seek_key(bucket, "none") and others.asked == 1
 
 
-def test_a_node_that_joins_asks_whatever_it_has_heard(region, others, bucket):
+def test_joining_node_always_queries_peers(region, others, bucket):
     is_up_to_date()
     Node.objects.filter(is_self=True).update(state="joining")
     read_repair.cluster_selectors.forget()
@@ -94,7 +94,7 @@ def test_a_node_that_joins_asks_whatever_it_has_heard(region, others, bucket):
     assert others.asked == 1
 
 
-def test_an_answer_that_cannot_be_read_is_no_answer(region, others, bucket):
+def test_malformed_peer_response_counts_as_not_found(region, others, bucket):
     others.answer = b"{"
     assert read_repair.seek_key(bucket, "k") is False
     assert read_repair.seek_missing_bucket("elsewhere") is False
@@ -102,7 +102,7 @@ def test_an_answer_that_cannot_be_read_is_no_answer(region, others, bucket):
     assert read_repair.seek_missing_bucket("elsewhere") is False
 
 
-def test_a_bucket_comes_with_its_settings(region, others, bucket):
+def test_bucket_fetched_from_peer_includes_its_settings(region, others, bucket):
     bucket_writes.create_bucket(name="other")
     bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value="{}")
     snapshot = backfill.control_snapshot("photos")
@@ -115,6 +115,6 @@ def test_a_bucket_comes_with_its_settings(region, others, bucket):
     assert bucket_writes.get_bucket_setting(selectors.get_bucket("photos"), "policy") == "{}"
 
 
-def test_buckets_that_the_others_do_not_know_either_are_missing(region, others):
+def test_bucket_unknown_to_peers_is_not_found(region, others):
     others.answer = json.dumps(backfill.control_snapshot("none")).encode()
     assert not read_repair.seek_missing_bucket("none")

@@ -61,14 +61,14 @@ def set_aside(entry, state, **more):
     )
 
 
-def test_an_object_that_goes_nowhere_has_no_status(region, photos):
+def test_object_matching_no_rule_has_no_status(region, photos):
     entry = region.put(photos, "a")
     assert status(entry) is None
     add_rule("eu-west-1", filter=ReplicationFilter.prefix("b"))
     assert status(entry) is None
 
 
-def test_it_is_pending_until_all_regions_have_it(region, photos):
+def test_status_is_pending_until_all_regions_have_object(region, photos):
     add_rule("eu-west-1")
     add_rule("ap-south-1")
     entry = region.put(photos, "a")
@@ -82,7 +82,7 @@ def test_it_is_pending_until_all_regions_have_it(region, photos):
     assert status(region.put(photos, "b")) is PENDING
 
 
-def test_what_stands_beside_its_lane_has_not_arrived(region, photos):
+def test_retried_delivery_is_pending_and_parked_delivery_is_failed(region, photos):
     add_rule("eu-west-1")
     first, second = region.put(photos, "a"), region.put(photos, "b")
     pass_all("eu-west-1")
@@ -94,9 +94,7 @@ def test_what_stands_beside_its_lane_has_not_arrived(region, photos):
     assert status(first) is COMPLETED
 
 
-def test_more_failures_than_are_listed_leave_nothing_uncertain_completed(
-    region, photos, monkeypatch
-):
+def test_status_is_pending_beyond_limit_of_tracked_failures(region, photos, monkeypatch):
     monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 1)
     add_rule("eu-west-1")
     entries = [region.put(photos, f"k{i}") for i in range(4)]
@@ -106,7 +104,7 @@ def test_more_failures_than_are_listed_leave_nothing_uncertain_completed(
     assert [status(entry) for entry in entries] == [COMPLETED, PENDING, PENDING, PENDING]
 
 
-def test_what_was_written_long_before_the_rule_was_not_sent_by_it(region, photos):
+def test_object_written_long_before_rule_has_no_status(region, photos):
     entry = region.put(photos, "a")
     add_rule("eu-west-1")
     pass_all("eu-west-1")
@@ -115,7 +113,7 @@ def test_what_was_written_long_before_the_rule_was_not_sent_by_it(region, photos
     assert status(entry) is None
 
 
-def test_another_kind_of_wire_does_not_send_the_log_again(region, photos):
+def test_status_is_reset_by_filter_change_but_not_by_compression_change(region, photos):
     add_rule("eu-west-1")
     entry = region.put(photos, "a")
     pass_all("eu-west-1")
@@ -125,7 +123,7 @@ def test_another_kind_of_wire_does_not_send_the_log_again(region, photos):
     assert status(entry) is PENDING
 
 
-def test_a_member_answers_for_what_another_one_wrote(region, photos):
+def test_status_of_another_members_write_comes_from_gossip(region, photos):
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     region.arrive(photos, "a", MEMBER, 5)
@@ -141,7 +139,7 @@ def test_a_member_answers_for_what_another_one_wrote(region, photos):
     assert status(entry) is PENDING, "it has not heard of the rule yet"
 
 
-def test_a_member_speaks_only_for_itself(region, photos):
+def test_arrival_gossip_about_other_writers_is_ignored(region, photos):
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
@@ -153,7 +151,7 @@ def test_a_member_speaks_only_for_itself(region, photos):
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
-def test_a_region_that_takes_more_from_a_member_is_tried_again(region, photos):
+def test_another_members_progress_triggers_probe_of_region(region, photos):
     region.add("node-2", MEMBER)
     link = links.of_region("eu-west-1")
     for _ in range(settings.RS3GW_BREAKER_FAILURES):
@@ -170,7 +168,7 @@ def test_a_region_that_takes_more_from_a_member_is_tried_again(region, photos):
     assert asked_after(6) is Permission.PROBE
 
 
-def test_what_came_from_another_region_is_a_replica(region, photos):
+def test_object_from_another_region_has_replica_status(region, photos):
     add_rule("eu-west-1")
     region.arrive(photos, "a", MEMBER, 5)
     AppliedActor.objects.filter(actor=MEMBER).update(is_remote=True)

@@ -1,4 +1,4 @@
-"""A large body on its way to another node ends in the middle and goes on where it stopped."""
+"""An interrupted transfer of a large body resumes where it stopped."""
 
 import hashlib
 
@@ -83,7 +83,7 @@ def send(wire, lane, pieces):
         return transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
 
 
-def test_each_turn_sends_what_the_one_before_left(wire):
+def test_interrupted_transfer_resumes_at_last_offset(wire):
     lane = Lane.objects.create(destination_kind="member", destination="node-2")
     for _ in range(2):
         with pytest.raises(throttling.Halted):
@@ -101,7 +101,7 @@ def test_each_turn_sends_what_the_one_before_left(wire):
     ]
 
 
-def test_a_writer_that_waits_sends_its_body_whole_and_unpaced(wire):
+def test_synchronous_write_sends_body_whole_and_unthrottled(wire):
     transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
     assert wire.sent == [("", len(BODY))]
     assert blobs.file_path(SHA256).read_bytes() == BODY

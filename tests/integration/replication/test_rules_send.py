@@ -1,4 +1,4 @@
-"""What a rule sends, and what another region makes of it: both ends on one database."""
+"""Sending by a rule and applying in another region, with both ends on one database."""
 
 import gzip
 import json
@@ -109,7 +109,7 @@ def copy_of(key):
     return None if bucket is None else selectors.find_entry(bucket, key)
 
 
-def test_a_bucket_arrives_under_another_name(link, region, bucket):
+def test_rule_replicates_to_bucket_with_another_name(link, region, bucket):
     region.put(bucket, "a.txt", "hello")
     assert set(link.send(rule())) == {"applied"}
     region.delete(bucket, "a.txt")
@@ -120,7 +120,7 @@ def test_a_bucket_arrives_under_another_name(link, region, bucket):
     assert selectors.find_entry(bucket, "b.txt") is not None
 
 
-def test_a_delete_goes_where_its_object_went(link, region, bucket):
+def test_delete_is_sent_only_if_its_object_matched_filter(link, region, bucket):
     """Finds: a delete that tells nothing of its object, and so matches no filter, or each."""
     large = rule(filter=ReplicationFilter.size(3))
     region.put(bucket, "small", "x")
@@ -132,7 +132,7 @@ def test_a_delete_goes_where_its_object_went(link, region, bucket):
     assert copy_of("large") is None
 
 
-def test_names_and_headers_change_on_the_way(link, region, bucket):
+def test_transforms_rewrite_keys_and_headers(link, region, bucket):
     steps = (
         {"kind": "prefix", "from": "in/", "to": "out/"},
         {"kind": "metadata", "set": {"copied": "yes"}},
@@ -147,7 +147,7 @@ def test_names_and_headers_change_on_the_way(link, region, bucket):
     assert copy_of("else") is None
 
 
-def test_bytes_change_on_the_way_and_the_copy_knows_its_source(link, region, bucket, settings):
+def test_transforms_rewrite_body_and_record_source_etag(link, region, bucket, settings):
     settings.RS3GW_TRANSFORMS = [f"{__name__}:shout"]
     steps = (
         {"kind": "custom", "name": "shout", "params": {"end": "!"}},
@@ -163,7 +163,7 @@ def test_bytes_change_on_the_way_and_the_copy_knows_its_source(link, region, buc
     assert copy.size_bytes == len(data)
 
 
-def test_a_transform_that_fails_parks_its_object_alone(link, region, bucket):
+def test_failing_transform_parks_only_its_object(link, region, bucket):
     fine = ({"kind": "recompress", "encoding": "identity"},)
     body = blobs.stage([b"not gzip"])
     headers = ObjectHeaders(content_encoding="gzip")
@@ -172,7 +172,7 @@ def test_a_transform_that_fails_parks_its_object_alone(link, region, bucket):
     assert link.send(rule(transforms=fine))[-2:] == ["parked", "applied"]
 
 
-def test_an_object_that_no_longer_matches_stays_or_is_removed(link, region, bucket):
+def test_copy_of_object_that_no_longer_matches_is_kept_or_removed(link, region, bucket):
     small = ReplicationFilter.size(max_bytes=3)
     keeping, removing = rule(filter=small), rule(filter=small, on_exit=OnExit.REMOVE)
     for name in ("stays", "goes"):
@@ -189,7 +189,7 @@ def test_an_object_that_no_longer_matches_stays_or_is_removed(link, region, buck
     assert copy_of("goes").size_bytes == 1
 
 
-def test_an_object_is_sent_once_its_tags_match(link, region, bucket):
+def test_object_is_sent_once_its_tags_match(link, region, bucket):
     tagged = rule(filter=ReplicationFilter.tags([("copy", "yes")]))
     region.put(bucket, "a", "hello")
     link.send(tagged)
@@ -205,7 +205,7 @@ def test_an_object_is_sent_once_its_tags_match(link, region, bucket):
     assert (copy.actor ^ MASK, copy.seq) == (source.actor, source.seq)
 
 
-def test_two_buckets_of_one_region_are_refused(region, bucket):
+def test_second_destination_bucket_in_same_region_is_rejected(region, bucket):
     there = ReplicationRegion.objects.create(name=THERE)
     region_writes.save_rule(name="a", bucket="photos", region=there)
     with pytest.raises(region_writes.ControlError, match="the rule a already"):

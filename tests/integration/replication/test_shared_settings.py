@@ -1,4 +1,4 @@
-"""What two paired regions share: this node is one of them, and the other one is played."""
+"""Settings shared by two paired regions: this node is one, and the other is a fake."""
 
 import json
 from types import SimpleNamespace
@@ -125,7 +125,7 @@ def standings():
     }
 
 
-def test_a_region_and_its_rule_are_those_of_both_until_that_ends(west):
+def test_shared_region_and_rule_apply_until_sharing_ends(west):
     assert west.write("region", "archive", region_value()) == "retry"
     share(west, *ALL)
     assert west.heard == [ALL]
@@ -166,7 +166,7 @@ def test_a_region_and_its_rule_are_those_of_both_until_that_ends(west):
     assert standings() == {"archive": "name_taken"}
 
 
-def test_what_both_had_under_one_name_stays_in_both_and_is_shown(west):
+def test_name_clash_keeps_local_setting_and_is_reported(west):
     save_own()
     bucket_writes.create_bucket(name="logs")
     share(west, "regions", "rules")
@@ -199,7 +199,7 @@ def test_what_both_had_under_one_name_stays_in_both_and_is_shown(west):
     assert not ReplicationRegion.objects.get(name="archive").is_enabled
 
 
-def test_the_other_region_changes_what_is_shared_and_nothing_else(west):
+def test_paired_region_can_change_only_shared_settings(west):
     archive = save_own()
     region_writes.save_rule(name="mine", bucket="photos", region=archive)
     west.hears()

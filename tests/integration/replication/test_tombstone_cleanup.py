@@ -1,4 +1,4 @@
-"""Rows that nobody needs go, and rows that somebody may need stay."""
+"""Garbage collection purges unneeded rows and keeps those that a peer may still need."""
 
 from datetime import timedelta
 
@@ -62,7 +62,7 @@ def finish_lanes():
         Lane.objects.filter(pk=lane.pk).update(cursor=positions[lane.shard])
 
 
-def test_a_node_alone_forgets_what_it_deleted(region, bucket):
+def test_single_node_purges_its_tombstones(region, bucket):
     deleted(region, bucket)
     assert tombstones() == 1
     assert upkeep() == 1
@@ -71,7 +71,7 @@ def test_a_node_alone_forgets_what_it_deleted(region, bucket):
     assert UpkeepCount.objects.get(name="tombstones").removed == 1
 
 
-def test_a_delete_that_is_not_old_enough_is_remembered(region, bucket, settings):
+def test_tombstone_below_minimum_age_is_kept(region, bucket, settings):
     settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 3600
     deleted(region, bucket)
     assert upkeep() == 0
@@ -79,7 +79,7 @@ def test_a_delete_that_is_not_old_enough_is_remembered(region, bucket, settings)
 
 
 @pytest.mark.parametrize("liveness", ["alive", "failed"])
-def test_a_member_that_has_not_said_so_holds_log_and_delete(region, bucket, liveness):
+def test_log_and_tombstone_are_kept_until_member_confirms(region, bucket, liveness):
     region.add("node-2", PEER, liveness=liveness)
     deleted(region, bucket)
     finish_lanes()
@@ -92,7 +92,7 @@ def test_a_member_that_has_not_said_so_holds_log_and_delete(region, bucket, live
     assert not ReplicationEventRecord.objects.exists()
 
 
-def test_the_word_of_a_disk_that_is_gone_does_not_count(region, bucket):
+def test_frontier_report_from_replaced_disk_is_ignored(region, bucket):
     peer = region.add("node-2", PEER)
     deleted(region, bucket)
     region.say("node-2")
@@ -102,7 +102,7 @@ def test_the_word_of_a_disk_that_is_gone_does_not_count(region, bucket):
     assert garbage_collection.progress.forget_former_members() == 1
 
 
-def test_nothing_is_forgotten_while_a_node_joins(region, bucket):
+def test_tombstones_are_kept_while_a_node_joins(region, bucket):
     joiner = region.add("node-2", PEER, state="joining", is_member=False)
     deleted(region, bucket)
     assert upkeep() == 0
@@ -111,7 +111,7 @@ def test_nothing_is_forgotten_while_a_node_joins(region, bucket):
     assert upkeep() == 1
 
 
-def test_changes_on_their_way_hold_a_delete(region, bucket):
+def test_tombstone_is_kept_while_changes_are_in_flight(region, bucket):
     region.add("node-2", PEER)
     deleted(region, bucket)
     region.say("node-2", frontiers={**_own(), PEER: 4})
@@ -123,7 +123,7 @@ def _own():
     return dict(ClockShard.objects.values_list("actor", "seq"))
 
 
-def test_a_delete_stays_while_what_it_replaced_is_in_a_log(region, bucket):
+def test_tombstone_is_kept_while_replaced_write_is_in_a_log(region, bucket):
     region.add("node-2", PEER)
     region.arrive(bucket, "k", PEER, 1)
     region.delete(bucket, "k")
@@ -134,7 +134,7 @@ def test_a_delete_stays_while_what_it_replaced_is_in_a_log(region, bucket):
     assert upkeep() == 1
 
 
-def test_a_delete_and_the_value_it_beat_go_together_or_not_at_all(region, bucket):
+def test_tombstone_and_losing_version_are_purged_together(region, bucket):
     region.add("node-2", PEER)
     deleted(region, bucket)
     region.arrive(bucket, "k", PEER, 1, ms=clock.now_ms() - 5000)
@@ -147,7 +147,7 @@ def test_a_delete_and_the_value_it_beat_go_together_or_not_at_all(region, bucket
     assert not ObjectVersion.objects.exists()
 
 
-def test_a_late_event_of_a_forgotten_delete_changes_nothing(region, bucket):
+def test_late_write_does_not_resurrect_key_after_tombstone_purge(region, bucket):
     region.add("node-2", PEER)
     region.arrive(bucket, "k", PEER, 1)
     region.delete(bucket, "k")
@@ -157,7 +157,7 @@ def test_a_late_event_of_a_forgotten_delete_changes_nothing(region, bucket):
     assert not ObjectVersion.objects.exists()
 
 
-def test_a_walk_over_more_tombstones_than_a_page_ends(region, bucket, monkeypatch):
+def test_purge_handles_several_pages_of_tombstones(region, bucket, monkeypatch):
     monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 3)
     for number in range(10):
         deleted(region, bucket, f"k{number}")
@@ -166,7 +166,7 @@ def test_a_walk_over_more_tombstones_than_a_page_ends(region, bucket, monkeypatc
     assert [v.key for v in ObjectVersion.objects.all()] == ["stays"]
 
 
-def test_a_walk_that_is_cut_short_goes_on_where_it_stopped(region, bucket, monkeypatch):
+def test_purge_resumes_after_reaching_scan_limit(region, bucket, monkeypatch):
     monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 2)
     monkeypatch.setattr(garbage_collection, "TOMBSTONES_LOOKED_AT_MAX", 4)
     for number in range(6):
@@ -174,14 +174,14 @@ def test_a_walk_that_is_cut_short_goes_on_where_it_stopped(region, bucket, monke
     assert [upkeep(), upkeep()] == [4, 2]
 
 
-def test_a_job_may_hold_what_is_forgotten(region, bucket, monkeypatch):
+def test_running_job_can_block_tombstone_purge(region, bucket, monkeypatch):
     monkeypatch.setattr(progress, "why_tombstones_stay", lambda: "indexes are compared")
     deleted(region, bucket)
     assert upkeep() == 0
     assert progress.of_region().blocked_because == "indexes are compared"
 
 
-def test_an_event_is_kept_for_the_lane_that_has_not_passed_it(region, bucket):
+def test_tombstone_is_kept_until_region_lane_passes_it(region, bucket):
     region.add("node-2", PEER)
     deleted(region, bucket)
     region.say("node-2")
@@ -196,7 +196,7 @@ def test_an_event_is_kept_for_the_lane_that_has_not_passed_it(region, bucket):
     assert upkeep() == 1
 
 
-def test_changes_of_versions_that_are_gone_go(region, bucket):
+def test_attributes_of_removed_versions_are_purged(region, bucket):
     entry = region.put(bucket, "k")
     kept = Attribute(TAGGING, {"a": "1"}, Stamp(1, 1, 1))
     write(VersionDot(entry.actor, entry.seq), kept)
@@ -208,7 +208,7 @@ def test_changes_of_versions_that_are_gone_go(region, bucket):
     assert left == {(entry.actor, entry.seq), (PEER, 5)}
 
 
-def test_old_values_of_a_register_go(region, bucket, monkeypatch):
+def test_old_register_revisions_are_purged(region, bucket, monkeypatch):
     monkeypatch.setattr(garbage_collection, "REVISIONS_KEPT", 3)
     for number in range(6):
         bucket_writes.put_bucket_setting(bucket=bucket, name="cors", value=str(number))
@@ -218,7 +218,7 @@ def test_old_values_of_a_register_go(region, bucket, monkeypatch):
     assert [row.value["text"] for row in left] == ["3", "4", "5"]
 
 
-def test_settled_deliveries_go_and_open_ones_stay(region, bucket):
+def test_done_deliveries_are_purged_and_parked_ones_kept(region, bucket):
     region.put(bucket, "k")
     lane = Lane.objects.create(destination_kind=DestinationKind.MEMBER, destination="n", shard=0)
     event = ReplicationEventRecord.objects.order_by("pk").last()
@@ -235,7 +235,7 @@ def test_settled_deliveries_go_and_open_ones_stay(region, bucket):
         assert Delivery.objects.filter(pk=row.pk).exists() == (state == DeliveryState.PARKED)
 
 
-def test_a_deleted_bucket_goes_in_two_steps(region, bucket):
+def test_deleted_bucket_is_purged_in_stages(region, bucket):
     region.add("node-2", PEER)
     deleted(region, bucket)
     bucket_writes.put_bucket_setting(bucket=bucket, name="cors", value="x")
@@ -254,7 +254,7 @@ def test_a_deleted_bucket_goes_in_two_steps(region, bucket):
     assert again.incarnation != bucket.incarnation
 
 
-def test_a_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
+def test_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     region.add("node-2", PEER)
     region.say("node-2")
     bucket_writes.delete_bucket(bucket=bucket)
@@ -264,7 +264,7 @@ def test_a_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     assert Bucket.objects.filter(pk=bucket.pk).exists()
 
 
-def test_gaps_of_a_remote_region_close_when_its_node_has_nothing_left(region, bucket):
+def test_remote_region_gaps_close_when_sender_has_nothing_pending(region, bucket):
     region.add("node-2", PEER)
     remote = 11 << 8
     AppliedActor.objects.create(
@@ -276,7 +276,7 @@ def test_gaps_of_a_remote_region_close_when_its_node_has_nothing_left(region, bu
     assert (row.frontier, row.islands) == (7, [[9, 9]])
 
 
-def test_a_skipped_event_is_told_until_the_member_has_closed_the_gap(region, bucket):
+def test_skipped_event_is_gossiped_until_member_closes_gap(region, bucket):
     region.add("node-2", PEER)
     region.put(bucket, "k")
     lane = Lane.objects.create(

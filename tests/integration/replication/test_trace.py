@@ -1,4 +1,4 @@
-"""Where one key is: by REST, by command, and what other nodes are told."""
+"""Tracing a key: by REST, by command, and in responses to other nodes."""
 
 import io
 import json
@@ -64,7 +64,7 @@ def trace(api, **query):
     return api.get("/api/trace/", {"bucket": "photos", **query})
 
 
-def test_a_key_is_traced_to_every_place(api, region, photos, west):
+def test_trace_covers_members_regions_rules_and_events(api, region, photos, west):
     first = region.put(photos, "a", "one")
     west.served = served_of(first).to_json()
     region.put(photos, "a", "two")
@@ -89,7 +89,7 @@ def test_a_key_is_traced_to_every_place(api, region, photos, west):
     assert legs["eu-west-1"] == "waiting"
 
 
-def test_it_is_said_when_all_is_well(api, region, photos, west):
+def test_trace_reports_fully_replicated_key_as_completed(api, region, photos, west):
     west.served = served_of(region.put(photos, "a")).to_json()
     for shard, position in ClockShard.objects.values_list("shard", "position"):
         Lane.objects.filter(shard=shard).update(cursor=position)
@@ -98,7 +98,7 @@ def test_it_is_said_when_all_is_well(api, region, photos, west):
     assert found["status"] == "COMPLETED"
 
 
-def test_what_nobody_has_and_what_cannot_be_asked(api, photos):
+def test_trace_reports_missing_key_unreachable_region_and_bad_query(api, photos):
     found = trace(api, key="never").json()
     assert found["verdict"] == "No node of this region has it."
     assert found["regions"][0]["problem"], "nothing listens there"
@@ -106,14 +106,14 @@ def test_what_nobody_has_and_what_cannot_be_asked(api, photos):
     assert api.get("/api/trace", {"bucket": "none", "key": "a"}).status_code == 404
 
 
-def test_an_answer_of_another_version_is_a_silent_place(api, region, photos, west):
+def test_trace_reports_unreadable_region_response(api, region, photos, west):
     region.put(photos, "a")
     west.served = {"actor": "many"}
     found = trace(api, key="a").json()
     assert "cannot be read" in found["regions"][0]["problem"]
 
 
-def test_the_command_says_the_same(region, photos, west):
+def test_trace_command_prints_verdict_as_text_and_json(region, photos, west):
     west.served = served_of(region.put(photos, "a")).to_json()
     out = io.StringIO()
     call_command("trace", "photos", "a", stdout=out)
@@ -151,7 +151,7 @@ class Peer:
 
 
 @pytest.mark.urls("rs3gw.peer_urls")
-def test_a_region_learns_what_is_served_in_buckets_that_it_can_name(region, photos):
+def test_region_can_trace_only_buckets_whose_incarnation_it_knows(region, photos):
     entry = region.put(photos, "a")
     hidden = bucket_writes.create_bucket(name="hidden")
     region.put(hidden, "a")
@@ -167,7 +167,7 @@ def test_a_region_learns_what_is_served_in_buckets_that_it_can_name(region, phot
 
 
 @pytest.mark.urls("rs3gw.peer_urls")
-def test_a_member_learns_all(region, photos, settings):
+def test_member_gets_full_trace(region, photos, settings):
     region.put(photos, "a")
     region.add("node-9", MEMBER)
     member = Peer(conf.cluster_id(), settings.RS3GW_CLUSTER_SECRET)
@@ -177,7 +177,7 @@ def test_a_member_learns_all(region, photos, settings):
     assert member.ask({"bucket": "photos"}).status_code == 400
 
 
-def test_a_version_is_found_by_its_id_and_a_delete_too(region, photos):
+def test_trace_finds_version_by_id_and_delete_marker(region, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
     photos.refresh_from_db()
     first = region.put(photos, "a", "one")

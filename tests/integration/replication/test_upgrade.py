@@ -1,4 +1,4 @@
-"""Nodes of different releases: what they do not understand of each other waits, and says why."""
+"""Nodes of different releases: changes that a peer does not understand wait, with a reason."""
 
 import json
 from dataclasses import replace
@@ -72,7 +72,7 @@ def send():
 @pytest.mark.parametrize(
     ("theirs", "upgrade"), [("1-1", "upgrade 127.0.0.2:9"), ("4-5", "upgrade this node")]
 )
-def test_without_a_version_in_common_changes_wait(peer, monkeypatch, theirs, upgrade):
+def test_changes_wait_without_common_protocol_version(peer, monkeypatch, theirs, upgrade):
     monkeypatch.setattr(protocol, "OLDEST", 2)
     monkeypatch.setattr(protocol, "NEWEST", 3)
     peer.speaks = theirs
@@ -88,7 +88,7 @@ def test_without_a_version_in_common_changes_wait(peer, monkeypatch, theirs, upg
     assert set(peer.taken) == {3} and not failures.failures()
 
 
-def test_what_a_peer_does_not_know_is_sent_again_once_it_is_back(peer):
+def test_change_unknown_to_peer_is_resent_after_its_upgrade(peer):
     peer.refuses = "needs_upgrade: it knows no changes of kind 'x'"
     sent_at = clock.utcnow()
     send()
@@ -102,7 +102,7 @@ def test_what_a_peer_does_not_know_is_sent_again_once_it_is_back(peer):
     assert not failures.failures()
 
 
-def test_a_register_of_an_unknown_kind_is_left_to_its_sender(region):
+def test_register_of_unknown_scope_is_parked_as_needs_upgrade(region):
     event = ReplicationEvent(
         kind=EventKind.PUT_REGISTER, payload={"scope": "mood", "name": "n", "value": {}}
     ).stamped(actor=OTHER, seq=1, hlc=1 << 16, context=VectorClock())
@@ -114,7 +114,7 @@ def test_a_register_of_an_unknown_kind_is_left_to_its_sender(region):
     assert not Register.objects.filter(scope="mood").exists()
 
 
-def test_a_page_of_unknown_entries_does_not_end_a_copy(region):
+def test_page_of_unknown_entries_does_not_end_backfill(region):
     event = ReplicationEvent.create_bucket(bucket="b")
     page = Batch(
         sender_node="n", sender_region="r", cluster_id="c", events=(event,), through={0: 5}
@@ -136,9 +136,7 @@ def test_a_page_of_unknown_entries_does_not_end_a_copy(region):
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 
-def test_a_node_tells_what_it_speaks_where_that_is_more_than_the_first_version(
-    region, settings, monkeypatch
-):
+def test_node_advertises_protocol_range_only_beyond_version_1(region, settings, monkeypatch):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     assert protocol.HEADER not in caller.send("GET", "/_cluster/ping").headers

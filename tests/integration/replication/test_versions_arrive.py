@@ -127,7 +127,7 @@ def state_after(events, records, at_once=1):
 
 
 @pytest.mark.long
-def test_every_order_of_arrival_ends_where_the_history_was_made(node):
+def test_replica_matches_source_in_any_arrival_order(node):
     history()
     expected = state()
     assert expected[0] == "Suspended"
@@ -167,7 +167,7 @@ def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num
     }
 
 
-def test_a_joining_node_copies_versions_and_what_was_changed_of_them(node):
+def test_joining_node_copies_versions_and_their_attributes(node):
     history()
     expected = state()
     snapshot, page = backfill.control_snapshot(), backfill.encode_page(0)

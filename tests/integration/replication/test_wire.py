@@ -1,4 +1,4 @@
-"""What crosses a link compressed and encrypted arrives as it was, through the cluster port."""
+"""Compressed and encrypted data arrives unchanged through the cluster port."""
 
 import os
 from dataclasses import replace
@@ -63,7 +63,7 @@ def coding(**options):
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
-def test_a_body_arrives_as_it_was(link, is_encrypted, monkeypatch):
+def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
     chunks = [text[i : i + 99_999] for i in range(0, len(text), 99_999)]
@@ -78,7 +78,7 @@ def test_a_body_arrives_as_it_was(link, is_encrypted, monkeypatch):
     assert sent.wire_bytes == next(iter(link.sizes.values())) < len(text) / 100
 
 
-def test_a_batch_arrives_as_it_was(link):
+def test_encrypted_batch_is_applied(link):
     event = ReplicationEvent.create_bucket(bucket="far").stamped(
         actor=9 << 8, seq=1, hlc=1 << 16, context=VectorClock()
     )
@@ -89,7 +89,7 @@ def test_a_batch_arrives_as_it_was(link):
     assert get_bucket("far").region == THERE
 
 
-def test_a_stream_under_another_key_is_refused(link, monkeypatch):
+def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     noise = os.urandom(50_000)
     body = blobs.stage([noise])
     monkeypatch.setattr(transport, "open_one", lambda *_: iter([noise]))
@@ -100,7 +100,7 @@ def test_a_stream_under_another_key_is_refused(link, monkeypatch):
     assert not blobs.has_file(body.sha256_hex)
 
 
-def test_nothing_is_coded_that_no_rule_asks_for():
+def test_stream_is_not_encoded_unless_a_rule_requires_it():
     assert transport.coding_for([None], "s") is None
     assert (
         transport.coding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s")

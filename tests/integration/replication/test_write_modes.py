@@ -1,4 +1,4 @@
-"""Writes that other members confirm: who is counted, what beats them, who decides about a key.
+"""Writes that members confirm: counting acks, restamping, and conditional writes.
 
 The other members are played by a function that answers each push and each question.
 """
@@ -107,7 +107,7 @@ def refuse_existing(current):
         raise BucketNotEmpty
 
 
-def test_a_bucket_asks_for_its_own_mode(region, bucket):
+def test_write_mode_is_set_per_bucket(region, bucket):
     assert consistency.write_mode(bucket) == ReplicationMode.QUORUM
     put(bucket)
     assert len(region.pushed) == 1
@@ -117,7 +117,7 @@ def test_a_bucket_asks_for_its_own_mode(region, bucket):
     assert region.pushed == []
 
 
-def test_one_of_two_peers_is_enough_and_none_is_not(region, bucket):
+def test_quorum_write_needs_one_of_two_peers(region, bucket):
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
@@ -129,7 +129,7 @@ def test_one_of_two_peers_is_enough_and_none_is_not(region, bucket):
     assert selectors.find_entry(bucket, "none") is not None
 
 
-def test_all_deletes_of_a_batch_are_sent_before_the_first_is_waited_for(region, bucket):
+def test_batch_delete_sends_all_deletes_before_waiting(region, bucket):
     ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
     held = {}
 
@@ -149,7 +149,7 @@ def test_all_deletes_of_a_batch_are_sent_before_the_first_is_waited_for(region, 
     assert region.pushed[-1].key == "c" and region.pushed[-1].hlc > ahead.hlc
 
 
-def test_a_write_follows_what_became_of_its_bucket_meanwhile(region, bucket):
+def test_write_respects_concurrent_bucket_changes(region, bucket):
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     assert put(bucket).version_id != "null"
     gone = bucket_writes.create_bucket(name="gone")
@@ -159,7 +159,7 @@ def test_a_write_follows_what_became_of_its_bucket_meanwhile(region, bucket):
         put(gone)
 
 
-def test_a_member_with_a_new_disk_confirms_nothing(region, bucket):
+def test_ack_from_member_with_new_disk_does_not_count(region, bucket):
     def answer(write, peer):
         if peer == "east-3":
             write.fail(peer)
@@ -173,9 +173,7 @@ def test_a_member_with_a_new_disk_confirms_nothing(region, bucket):
     assert caught.value.outcome().endswith("acked=1/2")
 
 
-def test_a_writer_hears_that_its_body_lacks_a_copy_although_its_entry_has_all(
-    region, bucket, monkeypatch
-):
+def test_write_is_indeterminate_when_only_body_lacks_quorum(region, bucket, monkeypatch):
     own = identity.load().node_id
     monkeypatch.setattr(engine, "taker_ids", lambda *_: [own, "east-3"])
     region.on_push = lambda write, peer: (
@@ -186,13 +184,13 @@ def test_a_writer_hears_that_its_body_lacks_a_copy_although_its_entry_has_all(
     assert caught.value.outcome().endswith("acked=1/2")
 
 
-def test_a_node_that_does_not_know_all_buckets_yet_stores_nothing(region, bucket, monkeypatch):
+def test_node_still_copying_buckets_refuses_writes(region, bucket, monkeypatch):
     monkeypatch.setattr(cluster_selectors.Snapshot, "is_copying", property(lambda _: True))
     with pytest.raises(WriteRefused, match="is joining"):
         consistency.preflight(bucket)
 
 
-def test_a_write_that_a_member_shows_something_newer_of_is_stamped_above_it(region, bucket):
+def test_write_is_restamped_above_newer_version_on_member(region, bucket):
     ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_once(write, peer):
@@ -213,7 +211,7 @@ def test_a_write_that_a_member_shows_something_newer_of_is_stamped_above_it(regi
     assert list(kinds) == ["put_object", "put_object"]
 
 
-def test_a_write_that_somebody_saw_and_replaced_is_not_stamped_above_that(region, bucket):
+def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
     ahead = hlc.pack(clock.now_ms() + 5000)
 
     def overtake(write, peer):
@@ -227,7 +225,7 @@ def test_a_write_that_somebody_saw_and_replaced_is_not_stamped_above_that(region
     assert len(region.pushed) == 2
 
 
-def test_a_write_is_not_stamped_above_what_followed_it_here(region, bucket):
+def test_write_is_not_restamped_above_later_local_write(region, bucket):
     ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_after_another(write, peer):
@@ -243,7 +241,7 @@ def test_a_write_is_not_stamped_above_what_followed_it_here(region, bucket):
 
 
 @pytest.mark.parametrize("change", ["delete", "tags", "setting"])
-def test_other_changes_are_stamped_again_too(region, bucket, change):
+def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change):
     put(bucket)
     region.pushed.clear()
     ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock())
@@ -265,7 +263,7 @@ def test_other_changes_are_stamped_again_too(region, bucket, change):
     assert region.pushed[1].hlc > ahead.hlc
 
 
-def test_a_write_that_is_beaten_again_and_again_is_indeterminate(region, bucket):
+def test_write_is_indeterminate_after_restamp_limit(region, bucket):
     region.on_push = lambda write, peer: write.overtake(
         peer, Newer(write.event.hlc + 1, VectorClock())
     )
@@ -274,7 +272,7 @@ def test_a_write_that_is_beaten_again_and_again_is_indeterminate(region, bucket)
     assert len(region.pushed) == engine.RESTAMPS_MAX + 1
 
 
-def test_a_conditional_write_is_decided_while_its_key_is_claimed(region, bucket):
+def test_conditional_write_fails_while_key_is_claimed_elsewhere(region, bucket):
     region.answers = dict.fromkeys(PEERS, b"granted")
     with pytest.raises(KeyClaimed), pytest.MonkeyPatch.context() as patch:
         patch.setattr(quorum_reads, "CLAIM_WAIT_SECONDS_MAX", 0.05)
@@ -283,14 +281,14 @@ def test_a_conditional_write_is_decided_while_its_key_is_claimed(region, bucket)
     assert selectors.find_entry(bucket, "new") is None
 
 
-def test_a_conditional_write_without_a_majority_stores_nothing(region, bucket):
+def test_conditional_write_without_a_majority_stores_nothing(region, bucket):
     region.answers = dict.fromkeys(PEERS)
     with pytest.raises(ReadRefused):
         put(bucket, "new", condition=refuse_existing)
     assert selectors.find_entry(bucket, "new") is None
 
 
-def test_a_read_takes_over_what_a_majority_has(region, bucket):
+def test_quorum_read_repairs_local_state_from_peers(region, bucket):
     bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("quorum", "quorum"))
     bucket = selectors.get_bucket("photos")
     put(bucket, "k", "old")
@@ -305,7 +303,7 @@ def test_a_read_takes_over_what_a_majority_has(region, bucket):
     assert b"".join(bodies.open_body(found)) == b"new"
 
 
-def test_a_read_that_asks_a_majority_is_refused_without_one(region, bucket):
+def test_quorum_read_is_refused_without_majority(region, bucket):
     bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("", "quorum"))
     bucket = selectors.get_bucket("photos")
     region.answers = dict.fromkeys(PEERS)
@@ -313,7 +311,7 @@ def test_a_read_that_asks_a_majority_is_refused_without_one(region, bucket):
         read_repair.prepare_read(bucket, "k")
 
 
-def test_the_same_state_is_answered_with_nothing(region, bucket):
+def test_quorum_read_response_is_empty_when_digests_match(region, bucket):
     put(bucket)
     digest = quorum_reads.digest_of(quorum_reads.state_of(bucket, "k"))
     assert quorum_reads.answer(bucket, "k", digest) == b""
@@ -329,7 +327,7 @@ def test_the_same_state_is_answered_with_nothing(region, bucket):
     assert quorum_reads.answer(bucket, "k", digest) != b""
 
 
-def test_a_request_knows_what_it_wrote(region, bucket):
+def test_request_tracks_its_writes_for_session_token(region, bucket):
     written = request_ids.begin().written
     entry = put(bucket)
     assert written == {entry.actor: entry.seq}
@@ -339,7 +337,7 @@ def test_a_request_knows_what_it_wrote(region, bucket):
     assert not quorum_reads.wait_for(session_tokens.parse_token("5:1"))
 
 
-def test_a_silent_member_degrades_a_bucket_that_allows_it(region, bucket, monkeypatch):
+def test_unresponsive_member_degrades_sync_bucket_to_async(region, bucket, monkeypatch):
     bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("sync", "local", 30))
     bucket = selectors.get_bucket("photos")
     assert consistency.write_mode(bucket) == ReplicationMode.SYNCHRONOUS
@@ -348,13 +346,13 @@ def test_a_silent_member_degrades_a_bucket_that_allows_it(region, bucket, monkey
     assert consistency.degraded_buckets() == ["photos"]
 
 
-def test_a_setting_that_cannot_be_read_is_read_carefully(region, bucket):
+def test_unreadable_consistency_setting_falls_back_to_quorum(region, bucket):
     bucket_writes.put_bucket_setting(bucket=bucket, name="consistency", value=json.dumps({"x": 1}))
     bucket = selectors.get_bucket("photos")
     assert consistency.write_mode(bucket) == ReplicationMode.QUORUM
 
 
-def test_a_peer_that_counts_other_members_asks_for_their_majority_too(region, bucket):
+def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
     elsewhere = frozenset({"east-2", "east-3", "east-4", "east-5"})
 
     def confirm(write, peer):
@@ -370,9 +368,7 @@ def test_a_peer_that_counts_other_members_asks_for_their_majority_too(region, bu
     put(bucket)
 
 
-def test_lanes_to_members_are_called_for_one_that_fails_now_and_not_for_one_left_alone(
-    region, bucket, monkeypatch
-):
+def test_member_lanes_are_woken_only_for_newly_failed_member(region, bucket, monkeypatch):
     rung = []
     monkeypatch.setattr(
         engine.doorbell, "ring", lambda _, *, regions_only=False: rung.append(regions_only)
