@@ -165,7 +165,7 @@ def test_rest_command_and_page_name_the_statement_and_the_failed_condition(root,
         ({"conditions": "aws:username=x"}, "Leave it out"),
     ],
 )
-def test_wrong_question_says_what_to_change(root, api, wrong, words):
+def test_invalid_query_error_says_what_to_change(root, api, wrong, words):
     asked = {"action": "s3:GetObject", "bucket": "photos", "key": "cat"}
     response = api.get("/api/access-check", asked | wrong)
     assert response.status_code in (400, 404)

@@ -60,7 +60,7 @@ def put_policy(s3, effect, action, key):
 
 
 @pytest.mark.parametrize("is_quiet", [False, True])
-def test_each_key_of_a_batch_has_a_line_with_its_own_outcome(s3, is_quiet):
+def test_batch_delete_logs_each_key_with_its_own_outcome(s3, is_quiet):
     put_policy(s3, "Deny", "s3:DeleteObject", "kept")
     keys = [{"Key": "a b"}, {"Key": "kept"}, {"Key": "c\nd", "VersionId": "null"}]
     s3.delete_objects(Bucket="photos", Delete={"Objects": keys, "Quiet": is_quiet})
@@ -91,7 +91,7 @@ def test_copies_are_logged_in_the_bucket_of_their_source(s3):
     ]
 
 
-def test_a_refused_or_missing_source_is_logged_with_its_error(s3):
+def test_refused_or_missing_source_is_logged_with_its_error(s3):
     put_policy(s3, "Deny", "s3:GetObject", "a b")
     for key in ("a b", "missing"):
         with pytest.raises(ClientError):
@@ -102,7 +102,7 @@ def test_a_refused_or_missing_source_is_logged_with_its_error(s3):
     ]
 
 
-def test_the_size_is_that_of_the_whole_object(s3):
+def test_logged_size_is_the_whole_object_size(s3):
     s3.get_object(Bucket="photos", Key="a b", Range="bytes=0-3")
     s3.get_object(Bucket="photos", Key="a b", PartNumber=1)
     s3.head_object(Bucket="photos", Key="a b")
@@ -126,7 +126,7 @@ def test_the_size_is_that_of_the_whole_object(s3):
     assert logged(s3, "sent")[:3] == ["4", "10", "-"]
 
 
-def test_a_preflight_and_a_form_are_logged_with_their_keys(s3):
+def test_preflight_and_form_upload_are_logged_with_their_keys(s3):
     asking = {"Origin": "https://app.test", "Access-Control-Request-Method": "PUT"}
     endpoint(RequestFactory().options("/photos/new", headers=asking))
     fields = s3.generate_presigned_post("photos", "new")["fields"]

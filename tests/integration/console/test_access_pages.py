@@ -24,7 +24,7 @@ def at(page, **query):
     return reverse(f"admin:{page}", query=query)
 
 
-def test_a_program_gets_a_user_a_policy_and_a_key_in_one_step(console):
+def test_user_policy_and_key_are_created_in_one_step(console):
     given = {"display_name": "Backup", "user_id": "backup", "account": "root", "bucket": "photos"}
     page = console.post(at("access-new"), {**given, "may": "read-write"}).content.decode()
     key = AccessKey.objects.get(owner="backup")
@@ -34,7 +34,7 @@ def test_a_program_gets_a_user_a_policy_and_a_key_in_one_step(console):
     assert "3 to 63 characters" in refused.content.decode()
 
 
-def test_an_old_key_is_accepted_beside_the_new_one_until_it_ends(console):
+def test_rotated_key_is_accepted_until_its_overlap_expires(console):
     old, _ = access_keys.create_access_key(name="laptop")
     page = console.post(
         at("access-key", key=old.access_key_id), {"action": "rotate", "overlap": "86400"}
@@ -53,7 +53,7 @@ def test_an_old_key_is_accepted_beside_the_new_one_until_it_ends(console):
     assert set(access_keys.usable_keys()) == {new, old}
 
 
-def test_a_key_is_replaced_and_ended_by_rest(console):
+def test_key_is_rotated_and_revoked_by_rest(console):
     key, _ = access_keys.create_access_key()
     url = f"/api/access-keys/{key.access_key_id}/"
     made = console.post(f"{url}rotate/", {"overlap_seconds": 0}, content_type="application/json")
@@ -63,7 +63,7 @@ def test_a_key_is_replaced_and_ended_by_rest(console):
     assert access_keys.usable_keys().count() == 2
 
 
-def test_the_use_of_a_key_is_known_to_every_node(node):
+def test_last_use_of_key_is_shared_with_every_node(node):
     key, _ = access_keys.create_access_key()
     process_state.reset()
     last_use.note(key.access_key_id)

@@ -40,7 +40,7 @@ def act(console, model, action, *rows, **more):
     return console.post(reverse(f"admin:{model}_changelist"), data, follow=True)
 
 
-def test_a_bucket_is_created_with_its_event(console):
+def test_creating_bucket_records_its_event(console):
     answer = add(console, "storage_bucket", name="photos", owner="olga")
 
     bucket = Bucket.objects.get(name="photos")
@@ -52,7 +52,7 @@ def test_a_bucket_is_created_with_its_event(console):
 
 
 @pytest.mark.parametrize("name", ["UPPER", "ab", "admin", "10.0.0.1", "a..b", "-abc"])
-def test_a_bad_bucket_name_is_refused_on_the_form(console, name):
+def test_bad_bucket_name_is_refused_on_the_form(console, name):
     answer = add(console, "storage_bucket", name=name, owner="root")
 
     assert answer.status_code == 200
@@ -60,7 +60,7 @@ def test_a_bad_bucket_name_is_refused_on_the_form(console, name):
     assert not Bucket.objects.exists()
 
 
-def test_a_taken_bucket_name_is_told_on_the_form(console, bucket):
+def test_duplicate_bucket_name_shows_form_error(console, bucket):
     answer = add(console, "storage_bucket", name="photos", owner="other")
 
     assert answer.status_code == 200
@@ -68,7 +68,7 @@ def test_a_taken_bucket_name_is_told_on_the_form(console, bucket):
     assert Bucket.objects.count() == 1
 
 
-def test_a_refused_write_is_told_on_the_form(console, monkeypatch):
+def test_refused_write_shows_form_error(console, monkeypatch):
     def refuse(**_):
         raise WriteRefused
 
@@ -79,7 +79,7 @@ def test_a_refused_write_is_told_on_the_form(console, monkeypatch):
     assert "Too few nodes" in answer.content.decode()
 
 
-def test_an_indeterminate_write_is_told_and_the_bucket_shown(console, monkeypatch):
+def test_indeterminate_write_shows_warning_and_keeps_bucket(console, monkeypatch):
     create = bucket_writes.create_bucket
 
     def create_slowly(**fields):
@@ -95,7 +95,7 @@ def test_an_indeterminate_write_is_told_and_the_bucket_shown(console, monkeypatc
     assert Bucket.objects.filter(name="photos").exists()
 
 
-def test_an_empty_bucket_is_deleted_through_its_service(console, bucket):
+def test_empty_bucket_is_deleted_through_its_service(console, bucket):
     url = reverse("admin:storage_bucket_delete", args=[bucket.pk])
     asked = console.get(url).content.decode()
     answer = console.post(url, {"post": "yes"}, follow=True)
@@ -107,7 +107,7 @@ def test_an_empty_bucket_is_deleted_through_its_service(console, bucket):
     assert ReplicationEventRecord.objects.filter(kind="delete_bucket").exists()
 
 
-def test_a_full_bucket_stays_and_the_reason_is_told(console, bucket, put_object):
+def test_deleting_nonempty_bucket_is_refused_with_reason(console, bucket, put_object):
     put_object(bucket, "a.txt")
     url = reverse("admin:storage_bucket_delete", args=[bucket.pk])
     answer = console.post(url, {"post": "yes"}, follow=True)
@@ -117,7 +117,7 @@ def test_a_full_bucket_stays_and_the_reason_is_told(console, bucket, put_object)
     assert bucket.state == BucketState.LIVE
 
 
-def test_a_new_region_shows_its_pairing_key_once(console):
+def test_new_region_shows_its_pairing_key_once(console):
     answer = add(console, "replication_replicationregion", **REGION)
 
     region = ReplicationRegion.objects.get()
@@ -130,7 +130,7 @@ def test_a_new_region_shows_its_pairing_key_once(console):
     assert key not in console.get(change).content.decode()
 
 
-def test_a_pasted_pairing_key_is_kept_and_not_shown(console):
+def test_pasted_pairing_key_is_kept_and_not_shown(console):
     answer = add(console, "replication_replicationregion", **{**REGION, "pairing_key": "x" * 40})
 
     region = ReplicationRegion.objects.get()
@@ -138,7 +138,7 @@ def test_a_pasted_pairing_key_is_kept_and_not_shown(console):
     assert secretbox.unseal(region.sealed_pairing_key, purpose="pairing") == b"x" * 40
 
 
-def test_an_edit_without_a_key_keeps_the_key(console, region):
+def test_editing_region_without_key_keeps_its_pairing_key(console, region):
     change = reverse("admin:replication_replicationregion_change", args=[region.pk])
     answer = console.post(change, {**REGION, "label": "Cork", "is_enabled": ""})
 
@@ -159,7 +159,7 @@ def test_an_edit_without_a_key_keeps_the_key(console, region):
         {"pairing_key": "short"},
     ],
 )
-def test_a_region_that_cannot_work_is_refused_on_the_form(console, fields):
+def test_invalid_region_shows_form_error(console, fields):
     answer = add(console, "replication_replicationregion", **{**REGION, **fields})
 
     assert answer.status_code == 200
@@ -167,7 +167,7 @@ def test_a_region_that_cannot_work_is_refused_on_the_form(console, fields):
     assert not ReplicationRegion.objects.exists()
 
 
-def test_a_rule_is_made_changed_and_deleted(console, bucket, region):
+def test_rule_is_created_updated_and_deleted(console, bucket, region):
     fields = {
         "name": "photos-out",
         "bucket": "photos",
@@ -193,7 +193,7 @@ def test_a_rule_is_made_changed_and_deleted(console, bucket, region):
     assert not BucketReplicationConfig.objects.exists()
 
 
-def test_a_region_with_a_rule_cannot_be_deleted(console, bucket, region):
+def test_region_with_a_rule_cannot_be_deleted(console, bucket, region):
     region_writes.save_rule(name="photos-out", bucket="photos", region=region, author="olga")
     url = reverse("admin:replication_replicationregion_delete", args=[region.pk])
     answer = console.post(url, {"post": "yes"}, follow=True)
@@ -202,7 +202,7 @@ def test_a_region_with_a_rule_cannot_be_deleted(console, bucket, region):
     assert ReplicationRegion.objects.filter(pk=region.pk).exists()
 
 
-def test_the_history_of_a_region_says_who_changed_it(console, region):
+def test_region_history_names_the_author_of_a_change(console, region):
     history = reverse("admin:replication_replicationregion_history", args=[region.pk])
     page = console.get(history, follow=True).content.decode()
 
@@ -211,7 +211,7 @@ def test_the_history_of_a_region_says_who_changed_it(console, region):
     assert "v1." not in page
 
 
-def test_an_access_key_shows_its_secret_once(console):
+def test_access_key_shows_its_secret_once(console):
     users.create_user(user_id="olga")
     answer = add(console, "s3_accesskey", name="backup", user="olga")
 
@@ -249,7 +249,7 @@ def test_lanes_are_paused_and_resumed_in_the_list(console, lane):
     assert (lane.state, lane.attempts) == ("running", 0)
 
 
-def test_a_link_is_paused_and_resumed_on_the_overview(console, lane):
+def test_link_is_paused_and_resumed_on_the_overview(console, lane):
     for action, state in (("pause", "paused"), ("resume", "running"), ("retry", "running")):
         answer = console.post(
             reverse("admin:link", args=[action]), {"link": "member:node-2"}, follow=True
@@ -259,7 +259,7 @@ def test_a_link_is_paused_and_resumed_on_the_overview(console, lane):
         assert "node-2" in answer.content.decode()
 
 
-def test_an_unknown_link_is_told(console):
+def test_pausing_unknown_link_shows_error(console):
     answer = console.post(reverse("admin:link", args=["pause"]), {"link": "x:y"}, follow=True)
 
     assert "This link no longer exists" in answer.content.decode()
@@ -279,7 +279,7 @@ def test_parked_deliveries_are_retried_and_skipped_with_a_reason(console, make_e
     assert third.state == DeliveryState.RETRY
 
 
-def test_changes_by_a_link_in_a_foreign_page_are_refused(operator, lane):
+def test_cross_site_requests_cannot_make_changes(operator, lane):
     from django.test import Client
 
     stranger = Client(enforce_csrf_checks=True)
@@ -289,7 +289,7 @@ def test_changes_by_a_link_in_a_foreign_page_are_refused(operator, lane):
     assert answer.status_code == 403
 
 
-def test_the_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
+def test_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
     url = reverse("admin:bucket-setting", query={"bucket": bucket.name, "name": "consistency"})
     assert b"A write succeeds when" in console.get(url).content
     form = {"write": "sync", "read": "quorum", "degrade_after_seconds": 60}
@@ -301,7 +301,7 @@ def test_the_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
     assert b"needs the write mode sync" in refused.content
 
 
-def test_pages_say_that_the_deletion_of_a_bucket_stays_in_its_region(console, region, bucket):
+def test_pages_say_that_bucket_deletion_is_not_replicated(console, region, bucket):
     region_writes.save_rule(name="out", bucket=bucket.name, region=region)
     lanes.ensure_lanes()
     asked = console.get(f"/admin/storage/bucket/{bucket.pk}/delete/").content.decode()

@@ -50,7 +50,7 @@ def queries_of(client, url):
     return len(captured)
 
 
-def test_every_model_an_operator_works_with_has_a_page():
+def test_every_operator_facing_model_has_an_admin_page():
     names = {model._meta.label for model in admin.site._registry}
 
     assert names >= {
@@ -70,7 +70,7 @@ def test_every_model_an_operator_works_with_has_a_page():
 
 
 @pytest.mark.parametrize("name", [*LISTS, *ADD_FORMS, "admin:index", "admin:work"])
-def test_a_page_renders_on_an_empty_node(console, name):
+def test_page_renders_on_an_empty_node(console, name):
     answer = console.get(reverse(name))
 
     assert answer.status_code == 200
@@ -84,14 +84,14 @@ def test_a_page_renders_on_an_empty_node(console, name):
 
 
 @pytest.mark.parametrize("name", ["admin:index", "admin:work", *LISTS])
-def test_a_page_asks_for_a_login(client, node, name):
+def test_page_requires_login(client, node, name):
     answer = client.get(reverse(name))
 
     assert answer.status_code == 302
     assert "/admin/login/" in answer["Location"]
 
 
-def test_the_policy_of_every_page_forbids_foreign_and_inline_scripts(console):
+def test_csp_of_every_page_forbids_external_and_inline_scripts(console):
     policy = console.get(reverse("admin:index"))["Content-Security-Policy"]
 
     assert "script-src 'self'" in policy
@@ -109,7 +109,7 @@ def test_the_policy_of_every_page_forbids_foreign_and_inline_scripts(console):
         "admin:replication_registerrevision_changelist",
     ],
 )
-def test_the_number_of_queries_does_not_grow_with_the_rows(
+def test_number_of_queries_does_not_grow_with_the_rows(
     console, make_events, park, region, name, monkeypatch
 ):
     # A slow machine would read these again in one of the two.
@@ -134,7 +134,7 @@ def test_the_number_of_queries_does_not_grow_with_the_rows(
     assert many <= (52 if name == "admin:index" else 40)
 
 
-def test_a_huge_list_is_counted_only_so_far(console, make_events, monkeypatch):
+def test_row_count_of_huge_list_is_capped(console, make_events, monkeypatch):
     monkeypatch.setattr("rs3gw.common.web.admin.COUNT_MAX", 20)
     make_events(60)
 
@@ -151,7 +151,7 @@ def test_records_cannot_be_added_or_deleted(console, make_events, park, name):
     assert console.post(reverse(f"admin:{name}_delete", args=[1])).status_code in {302, 403}
 
 
-def test_an_event_says_where_it_is(console, make_events, park, lane):
+def test_event_page_shows_delivery_state(console, make_events, park, lane):
     event, waiting = make_events(2)
     park([event])
     url = reverse("admin:replication_replicationeventrecord_change", args=[event.pk])
@@ -163,7 +163,7 @@ def test_an_event_says_where_it_is(console, make_events, park, lane):
     assert "Waiting" in console.get(url).content.decode()
 
 
-def test_hostile_text_is_shown_as_text(console, make_events, park):
+def test_untrusted_text_is_escaped(console, make_events, park):
     evil = "<img src=x onerror=alert(1)>"
     events = make_events(1, key=evil)
     park(events, reason=evil)
@@ -197,7 +197,7 @@ def test_lists_can_be_searched_and_filtered(console, make_events, park, lane, bu
         assert expected in page, (name, query)
 
 
-def test_a_viewer_can_look_but_not_act(client, node, lane, make_events, park):
+def test_viewer_has_read_only_access(client, node, lane, make_events, park):
     viewer = get_user_model().objects.create_user("vera", password="look only 42", is_staff=True)
     client.force_login(viewer)
     delivery = park(make_events(1))[0]
@@ -213,7 +213,7 @@ def test_a_viewer_can_look_but_not_act(client, node, lane, make_events, park):
     assert lane.state == "running"
 
 
-def test_a_viewer_can_open_all_that_the_menu_offers(client, operator, bucket, region, lane):
+def test_viewer_can_open_every_menu_item(client, operator, bucket, region, lane):
     """Reads the menu as a browser does, and the first row of each list behind it."""
     region_writes.save_rule(name="out", bucket="photos", region=region, author="olga")
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))

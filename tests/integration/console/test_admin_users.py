@@ -50,7 +50,7 @@ def act(console, action, *users):
     return console.post(reverse(LIST), data, follow=True)
 
 
-def test_an_account_and_a_user_of_it_are_made(console):
+def test_account_and_its_user_are_created(console):
     answer = add(console, user_id="alice", display_name="Alice", email="Alice@example.com")
     add(console, user_id="bob", account="alice")
 
@@ -63,7 +63,7 @@ def test_an_account_and_a_user_of_it_are_made(console):
     assert set(authors) == {"olga"}
 
 
-def test_an_id_is_made_when_none_is_given(console):
+def test_id_is_generated_when_omitted(console):
     add(console, display_name="Somebody")
 
     assert len(S3User.objects.get(display_name="Somebody").user_id) == 64
@@ -80,7 +80,7 @@ def test_an_id_is_made_when_none_is_given(console):
         ({"user_id": "carol", "account": "bob"}, "Select a valid choice"),
     ],
 )
-def test_a_user_that_cannot_be_is_refused_on_the_form(console, alice, fields, reason):
+def test_invalid_user_shows_form_error(console, alice, fields, reason):
     accounts_users.create_user(user_id="bob", account_id="alice")
     answer = add(console, **fields)
 
@@ -89,7 +89,7 @@ def test_a_user_that_cannot_be_is_refused_on_the_form(console, alice, fields, re
     assert not S3User.objects.filter(user_id="carol").exists()
 
 
-def test_a_name_and_an_address_are_changed_and_nothing_else(console, alice):
+def test_editing_name_and_email_leaves_policies_unchanged(console, alice):
     accounts_users.put_user_policy(alice, "read", POLICY)
     alice.refresh_from_db()
     # A browser sends each end of a line as two characters.
@@ -101,7 +101,7 @@ def test_a_name_and_an_address_are_changed_and_nothing_else(console, alice):
     assert alice.policies == {"read": POLICY}
 
 
-def test_policies_are_added_changed_and_taken_away(console, alice):
+def test_policies_are_added_changed_and_removed(console, alice):
     change(console, alice, new_policy_name="read", new_policy=POLICY)
     assert alice.policies == {"read": POLICY}
     page = console.get(url_of(alice)).content.decode()
@@ -114,7 +114,7 @@ def test_policies_are_added_changed_and_taken_away(console, alice):
     assert alice.policies == {}
 
 
-def test_a_policy_that_came_while_the_page_was_open_stays(console, alice):
+def test_saving_user_keeps_concurrently_added_policy(console, alice):
     accounts_users.put_user_policy(alice, "meanwhile", POLICY)
     change(console, alice, display_name="Al")
 
@@ -135,7 +135,7 @@ def test_a_policy_that_came_while_the_page_was_open_stays(console, alice):
         ({"email": "nobody"}, "looks like"),
     ],
 )
-def test_a_bad_change_is_told_beside_its_field(console, alice, fields, reason):
+def test_invalid_change_shows_field_error(console, alice, fields, reason):
     accounts_users.put_user_policy(alice, "read", POLICY)
     alice.refresh_from_db()
     answer = change(console, alice, **({"policy:read": POLICY} | fields))
@@ -154,7 +154,7 @@ def test_users_are_disabled_and_enabled_in_the_list(console, alice):
     assert cache.user("alice").is_enabled
 
 
-def test_the_list_counts_the_keys_and_leads_to_them(console, alice):
+def test_user_list_counts_keys_and_links_to_them(console, alice):
     for _ in range(2):
         access_keys.create_access_key(owner="alice")
     access_keys.create_access_key(owner="root", name="of root")
@@ -168,7 +168,7 @@ def test_the_list_counts_the_keys_and_leads_to_them(console, alice):
     assert "of root" not in keys
 
 
-def test_a_key_is_made_for_the_user_one_came_from(console, alice):
+def test_key_form_preselects_the_referring_user(console, alice):
     form = console.get(reverse("admin:s3_accesskey_add") + "?user=alice").content.decode()
     console.post(reverse("admin:s3_accesskey_add"), {"name": "backup", "user": "alice"})
     refused = console.post(reverse("admin:s3_accesskey_add"), {"name": "", "user": "nobody"})
@@ -178,7 +178,7 @@ def test_a_key_is_made_for_the_user_one_came_from(console, alice):
     assert "Select a valid choice" in refused.content.decode()
 
 
-def test_a_user_is_deleted_when_it_has_no_keys(console, alice):
+def test_user_is_deleted_when_it_has_no_keys(console, alice):
     key, _ = access_keys.create_access_key(owner="alice")
     refused = console.post(url_of(alice, "delete"), {"post": "yes"}, follow=True)
     access_keys.delete_access_key(key)
@@ -189,7 +189,7 @@ def test_a_user_is_deleted_when_it_has_no_keys(console, alice):
     assert not S3User.objects.filter(user_id="alice").exists()
 
 
-def test_who_may_only_look_changes_nothing(client, alice, django_user_model):
+def test_viewer_cannot_change_users(client, alice, django_user_model):
     accounts_users.put_user_policy(alice, "read", POLICY)
     reader = django_user_model.objects.create_user("rita", is_staff=True)
     reader.user_permissions.add(Permission.objects.get(codename="view_s3user"))

@@ -76,7 +76,7 @@ def told(receiver):
     return [json.loads(body)["kind"] for _, body in receiver.taken]
 
 
-def test_a_full_disk_is_told_once_reminded_of_and_over(later, receiver):
+def test_full_disk_alert_fires_once_repeats_and_resolves(later, receiver):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     later(60, disk=60.0)
     later(270, disk=93.0)
@@ -101,7 +101,7 @@ def test_a_full_disk_is_told_once_reminded_of_and_over(later, receiver):
     assert Reading.objects.count() == 4
 
 
-def test_a_channel_that_fails_is_tried_again_and_shown(later, receiver, console):
+def test_failing_channel_is_retried_and_shown(later, receiver, console):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     receiver.status = 302
     later(600, disk=95.0)
@@ -120,7 +120,7 @@ def test_a_channel_that_fails_is_tried_again_and_shown(later, receiver, console)
     assert AlertMessage.objects.filter(state="given_up").count() == 1
 
 
-def test_nobody_hears_of_what_is_muted_and_everybody_when_it_ends(later, receiver):
+def test_muted_alert_notifies_only_after_mute_expires(later, receiver):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     services.mute("Rs3gwDiskFull", seconds=3600, author="olga")
     later(1800, disk=95.0, every=150)
@@ -130,7 +130,7 @@ def test_nobody_hears_of_what_is_muted_and_everybody_when_it_ends(later, receive
     assert told(receiver) == ["fires"]
 
 
-def test_an_alert_of_a_node_ends_when_its_rule_begins_to_watch_the_region(later):
+def test_node_alert_ends_when_its_rule_becomes_region_wide(later):
     later(600, disk=95.0, every=150)
     assert len(selectors.firing()) == 1
     rule = replace(selectors.rule_of("Rs3gwDiskFull"), measure="quota_used")
@@ -139,7 +139,7 @@ def test_an_alert_of_a_node_ends_when_its_rule_begins_to_watch_the_region(later)
     assert selectors.firing() == []
 
 
-def test_mail_goes_to_people_by_the_server_of_the_settings(later, settings, mailoutbox):
+def test_mail_is_sent_through_the_configured_smtp_server(later, settings, mailoutbox):
     services.save_mail("people", recipients=["ops@example.com"], author="olga")
     with pytest.raises(Rs3gwError, match="RS3GW_SMTP_URL"):
         services.test_channel("people")
@@ -152,7 +152,7 @@ def test_mail_goes_to_people_by_the_server_of_the_settings(later, settings, mail
     assert message.to == ["ops@example.com"] and message.from_email == "rs3gw@example.com"
 
 
-def test_a_webhook_cannot_be_pointed_at_the_machine_itself(node, receiver, settings):
+def test_webhook_to_local_machine_is_refused(node, receiver, settings):
     settings.RS3GW_LOCAL_TARGETS = []
     services.save_webhook("inside", url=receiver.url, author="olga")
     with pytest.raises(Rs3gwError, match="RS3GW_LOCAL_TARGETS"):
@@ -163,7 +163,7 @@ def test_a_webhook_cannot_be_pointed_at_the_machine_itself(node, receiver, setti
             services.save_webhook("other", url=url, author="olga")
 
 
-def test_what_a_node_knows_of_itself_is_measured(node, lane, make_events, park, monkeypatch):
+def test_node_measures_its_backlog_and_disk_usage(node, lane, make_events, park, monkeypatch):
     monkeypatch.setattr("cluster.services.disk_space.measure", lambda: (25, 100))
     park(make_events(3, age_seconds=500))
     found = measuring.take()
@@ -174,7 +174,7 @@ def test_what_a_node_knows_of_itself_is_measured(node, lane, make_events, park, 
     assert Reading.objects.filter(is_current=True).count() == len(found)
 
 
-def test_rules_are_edited_with_a_preview_and_made_as_they_came(console, later):
+def test_alert_rules_are_previewed_edited_and_reset_to_defaults(console, later):
     later(900, disk=80.0, every=150)
     later(300, disk=20.0, every=60)
     page = console.get("/admin/alerts/").content.decode()
@@ -207,7 +207,7 @@ def test_rules_are_edited_with_a_preview_and_made_as_they_came(console, later):
     assert selectors.rule_of("Disk75").title == "A disk fills up"
 
 
-def test_what_fires_stands_on_the_overview_and_costs_the_same_for_many(console, later):
+def test_firing_alerts_are_shown_with_constant_query_count(console, later):
     later(600, disk=95.0)
     assert "The disk of node-1 is 95 % full" in console.get("/admin/").content.decode()
 
@@ -226,7 +226,7 @@ def test_what_fires_stands_on_the_overview_and_costs_the_same_for_many(console, 
     assert queries() == few
 
 
-def test_alerts_by_rest_and_by_command(api, receiver):
+def test_alerts_are_managed_by_rest_and_by_command(api, receiver):
     def call(method, path, **body):
         return api.generic(method, f"/api/{path}", json.dumps(body), "application/json")
 
@@ -252,7 +252,7 @@ def test_alerts_by_rest_and_by_command(api, receiver):
     assert call("DELETE", "alerts/Late/").status_code == 204
 
 
-def test_operators_change_rules_and_only_admins_say_where_messages_go(node):
+def test_operators_edit_rules_but_only_admins_edit_channels(node):
     person = get_user_model().objects.create_user("otto", password="open sesame 42", is_staff=True)
     people.set_role(person, "operator")
     client = Client()
@@ -263,7 +263,7 @@ def test_operators_change_rules_and_only_admins_say_where_messages_go(node):
     assert client.post("/api/alerts/Rs3gwDiskFull/mute/").status_code == 200
 
 
-def test_the_mail_server_of_the_region_keeps_its_password_to_itself(console, later, settings):
+def test_mail_server_password_is_never_revealed(console, later, settings):
     def save(**more):
         server = {"host": "127.0.0.1", "port": 9, "user": "rs3gw", "sender": "s3@example.com"}
         return console.put("/api/mail-server/", server | more, "application/json")
@@ -285,9 +285,7 @@ def test_the_mail_server_of_the_region_keeps_its_password_to_itself(console, lat
     assert save().status_code == console.get("/admin/alerts/mail/").status_code == 403
 
 
-def test_a_node_uses_the_mail_server_of_another_or_says_that_it_has_none(
-    node, settings, monkeypatch
-):
+def test_node_uses_mail_server_of_peer_or_reports_none(node, settings, monkeypatch):
     monkeypatch.setattr(cluster, "quorum_size", lambda: 2)
     services.save_mail("people", recipients=["ops@example.com"], author="olga")
     assert ("channel_fails", "people") in measuring.take()

@@ -39,7 +39,7 @@ def send(api, method, path, body=None):
 
 @pytest.mark.parametrize("slash", ["", "/"])
 @pytest.mark.parametrize("name", READS)
-def test_lists_answer_with_and_without_a_slash(api, name, slash):
+def test_list_routes_work_with_and_without_trailing_slash(api, name, slash):
     answer = api.get(f"/api/{name}{slash}")
 
     assert answer.status_code == 200
@@ -50,26 +50,26 @@ def test_lists_answer_with_and_without_a_slash(api, name, slash):
     "path",
     [*[f"/api/{name}/" for name in READS], "/api/cluster/status", "/api/cluster/replication"],
 )
-def test_nothing_is_told_to_strangers(client, node, path):
+def test_anonymous_request_returns_401(client, node, path):
     answer = client.get(path)
 
     assert answer.status_code == 401
     assert "token" in answer.json()["message"].lower()
 
 
-def test_the_description_is_for_staff(client, node):
+def test_api_schema_requires_staff_login(client, node):
     assert client.get("/api/schema/").status_code == 401
     assert "/admin/login/" in client.get("/api/docs/")["Location"]
 
 
-def test_a_token_is_given_for_name_and_password(operator):
+def test_token_is_issued_for_username_and_password(operator):
     answer = Client().post("/api/token", {"username": "olga", "password": PASSWORD})
     user = Client(headers={"Authorization": f"Token {answer.json()['token']}"})
 
     assert user.get("/api/cluster/status").status_code == 200
 
 
-def test_guessing_passwords_is_slowed_down(operator):
+def test_password_guessing_is_throttled(operator):
     guess = {"username": "olga", "password": "wrong"}
     codes = [Client().post("/api/token/", guess).status_code for _ in range(21)]
 
@@ -77,7 +77,7 @@ def test_guessing_passwords_is_slowed_down(operator):
     assert codes[-1] == 429
 
 
-def test_a_user_who_is_not_staff_gets_neither_token_nor_answer(node, django_user_model):
+def test_non_staff_user_gets_neither_token_nor_access(node, django_user_model):
     django_user_model.objects.create_user("nobody", password=PASSWORD)
     given = base64.b64encode(f"nobody:{PASSWORD}".encode()).decode()
     stranger = Client(headers={"Authorization": f"Basic {given}"})
@@ -88,7 +88,7 @@ def test_a_user_who_is_not_staff_gets_neither_token_nor_answer(node, django_user
     assert stranger.get("/api/regions/").status_code == 403
 
 
-def test_basic_and_session_work_too(operator):
+def test_basic_and_session_authentication_are_accepted(operator):
     given = base64.b64encode(f"olga:{PASSWORD}".encode()).decode()
     basic = Client(headers={"Authorization": f"Basic {given}"})
     session = Client()
@@ -99,7 +99,7 @@ def test_basic_and_session_work_too(operator):
 
 
 @pytest.mark.parametrize("slash", ["", "/"])
-def test_the_status_has_the_fields_of_the_specification(api, slash):
+def test_status_has_the_fields_of_the_specification(api, slash):
     answer = api.get(f"/api/cluster/status{slash}").json()
 
     assert answer["node_id"] == "node-1"
@@ -111,7 +111,7 @@ def test_the_status_has_the_fields_of_the_specification(api, slash):
 
 
 @pytest.mark.parametrize("slash", ["", "/"])
-def test_the_nodes_have_the_fields_of_the_specification(api, slash):
+def test_nodes_have_the_fields_of_the_specification(api, slash):
     (found,) = api.get(f"/api/cluster/nodes{slash}").json()["nodes"]
 
     assert found["node_id"] == "node-1"
@@ -136,7 +136,7 @@ def test_replication_has_the_fields_of_the_specification(
     assert answer["frontiers"]
 
 
-def test_a_region_is_created_changed_and_deleted(api):
+def test_region_is_created_changed_and_deleted(api):
     made = send(api, "post", "/api/regions/", {"name": "eu-west-1", "endpoints": ["127.0.0.5:9"]})
     key = made.json()["pairing_key"]
     changed = send(api, "patch", "/api/regions/eu-west-1/", {"label": "Dublin"})
@@ -155,7 +155,7 @@ def test_a_region_is_created_changed_and_deleted(api):
     assert set(Register.objects.values_list("author", flat=True)) == {"olga"}
 
 
-def test_a_bad_region_is_refused_field_by_field(api):
+def test_invalid_region_returns_errors_per_field(api):
     answer = send(api, "post", "/api/regions/", {"name": "EU", "endpoints": ["x"]})
 
     assert answer.status_code == 400
@@ -163,7 +163,7 @@ def test_a_bad_region_is_refused_field_by_field(api):
     assert set(answer.json()["fields"]) == {"name", "endpoints"}
 
 
-def test_a_rule_is_created_changed_and_deleted(api, bucket, region):
+def test_rule_is_created_changed_and_deleted(api, bucket, region):
     rule = {"name": "out", "bucket": "photos", "region": "eu-west-1", "filter": {"prefix": "a/"}}
     made = send(api, "post", "/api/rules/", rule)
     changed = send(api, "patch", "/api/rules/out/", {"is_enabled": False})
@@ -181,7 +181,7 @@ def test_a_rule_is_created_changed_and_deleted(api, bucket, region):
 @pytest.mark.parametrize(
     ("field", "value"), [("bucket", "nope"), ("region", "nope"), ("filter", {"size": 3})]
 )
-def test_a_rule_about_what_is_not_there_is_refused(api, bucket, region, field, value):
+def test_rule_with_unknown_bucket_or_region_is_refused(api, bucket, region, field, value):
     rule = {"name": "out", "bucket": "photos", "region": "eu-west-1", field: value}
     answer = send(api, "post", "/api/rules/", rule)
 
@@ -189,7 +189,7 @@ def test_a_rule_about_what_is_not_there_is_refused(api, bucket, region, field, v
     assert set(answer.json()["fields"]) == {field}
 
 
-def test_a_bucket_is_not_made_without_what_was_asked_for(api):
+def test_bucket_creation_with_unsupported_options_is_refused(api):
     for asked in ({"versioning": "Enabled"}, {"region": "mars"}, {"acl": "private"}):
         answer = send(api, "post", "/api/buckets/", {"name": "photos", **asked})
         assert answer.status_code == 400
@@ -200,7 +200,7 @@ def test_a_bucket_is_not_made_without_what_was_asked_for(api):
     assert send(api, "post", "/api/buckets/", plain).status_code == 201
 
 
-def test_a_bucket_is_created_listed_and_deleted(api, put_object):
+def test_bucket_is_created_listed_and_deleted(api, put_object):
     made = send(api, "post", "/api/buckets/", {"name": "my.photos"})
     again = send(api, "post", "/api/buckets/", {"name": "my.photos"})
     bucket = Bucket.objects.get()
@@ -221,14 +221,14 @@ def test_a_bucket_is_created_listed_and_deleted(api, put_object):
     assert api.get("/api/buckets/nope/").status_code == 404
 
 
-def test_an_empty_bucket_is_deleted(api, bucket):
+def test_empty_bucket_is_deleted(api, bucket):
     assert api.delete("/api/buckets/photos/").status_code == 204
     bucket.refresh_from_db()
     assert bucket.state == BucketState.DELETED
     assert api.get("/api/buckets/").json()["results"] == []
 
 
-def test_an_access_key_tells_its_secret_once(api):
+def test_access_key_secret_is_returned_only_once(api):
     made = send(api, "post", "/api/access-keys/", {"name": "backup"})
     key = made.json()
     path = f"/api/access-keys/{key['access_key_id']}/"
@@ -264,7 +264,7 @@ def test_deliveries_are_retried_and_skipped(api, make_events, park):
     assert api.get("/api/deliveries/?state=skipped").json()["results"][0]["id"] == second.pk
 
 
-def test_events_can_be_read_and_not_written(api, make_events, region):
+def test_events_are_read_only(api, make_events, region):
     make_events(3)
     page = api.get("/api/events/?limit=2&bucket=photos").json()
     register = api.get("/api/events/?kind=put_register").json()["results"][0]
@@ -276,7 +276,7 @@ def test_events_can_be_read_and_not_written(api, make_events, region):
     assert ReplicationEventRecord.objects.count() == 4
 
 
-def test_the_schema_is_valid_and_complete(tmp_path):
+def test_schema_is_valid_and_complete(tmp_path):
     target = tmp_path / "schema.yml"
     call_command("spectacular", validate=True, fail_on_warn=True, file=str(target))
     text = target.read_text()
@@ -287,14 +287,14 @@ def test_the_schema_is_valid_and_complete(tmp_path):
         assert f"/api/cluster/{name}:" in text
 
 
-def test_the_documentation_page_has_no_inline_script(console):
+def test_documentation_page_has_no_inline_script(console):
     page = console.get("/api/docs/").content.decode()
 
     assert "<script>" not in page
     assert "swagger-ui" in page
 
 
-def test_the_consistency_of_a_bucket_is_set_and_shown(api, bucket):
+def test_consistency_of_a_bucket_is_set_and_shown(api, bucket):
     path = "/api/buckets/photos/consistency/"
     assert api.get(path).json() == {
         "write": "",
@@ -313,12 +313,12 @@ def test_the_consistency_of_a_bucket_is_set_and_shown(api, bucket):
     "wanted",
     [{"write": "two"}, {"read": "near"}, {"write": "quorum", "degrade_after_seconds": 5}],
 )
-def test_a_consistency_that_there_is_not_is_refused(api, bucket, wanted):
+def test_invalid_consistency_returns_400(api, bucket, wanted):
     answer = send(api, "put", "/api/buckets/photos/consistency/", wanted)
     assert answer.status_code == 400
 
 
-def test_comparisons_are_asked_for_and_shown(api):
+def test_comparisons_are_validated_listed_and_cancelled(api):
     refused = send(api, "post", "/api/comparisons/", {"peer": "nobody"})
     assert refused.status_code == 400
     assert "not another node" in refused.json()["message"]

@@ -53,11 +53,11 @@ def test_users_are_listed_with_and_without_a_slash(api, alice, slash):
 
 
 @pytest.mark.parametrize("path", ["s3-users/", "s3-users/root/", "s3-users/root/policies/"])
-def test_nothing_is_told_to_strangers(client, node, path):
+def test_anonymous_request_is_refused(client, node, path):
     assert client.get(f"/api/{path}").status_code == 401
 
 
-def test_an_account_is_made_changed_disabled_and_deleted(api):
+def test_account_is_created_updated_disabled_and_deleted(api):
     given = {"user_id": "a+b@c=d.e", "display_name": "A", "email": "A@example.com"}
     made = send(api, "post", "/api/s3-users", given)
     path = "/api/s3-users/a+b@c=d.e"
@@ -76,7 +76,7 @@ def test_an_account_is_made_changed_disabled_and_deleted(api):
     assert api.get(path).status_code == 404
 
 
-def test_a_user_and_a_key_can_be_created_disabled(api):
+def test_user_and_a_key_can_be_created_disabled(api):
     def create(path, **fields):
         return api.post(f"/api/{path}/", {"is_enabled": False, **fields}, "application/json").json()
 
@@ -85,7 +85,7 @@ def test_a_user_and_a_key_can_be_created_disabled(api):
     assert not key["is_enabled"] and key["ends_at"].startswith("2040")
 
 
-def test_an_id_is_made_when_none_is_given(api):
+def test_id_is_generated_when_omitted(api):
     made = send(api, "post", "/api/s3-users/", {}).json()
 
     assert len(made["user_id"]) == 64
@@ -104,14 +104,14 @@ def test_an_id_is_made_when_none_is_given(api):
         ({"user_id": "carol", "display_name": "\ud800"}, 400, "parse_error"),
     ],
 )
-def test_a_user_that_cannot_be_is_refused(api, alice, fields, status, code):
+def test_invalid_user_is_refused(api, alice, fields, status, code):
     answer = send(api, "post", "/api/s3-users/", fields)
 
     assert (answer.status_code, answer.json()["code"]) == (status, code)
     assert not S3User.objects.filter(user_id="carol").exists()
 
 
-def test_a_user_with_keys_is_not_deleted(api, alice):
+def test_user_with_keys_is_not_deleted(api, alice):
     access_keys.create_access_key(owner="alice", access_key_id="ALICEKEY")
     answer = api.delete("/api/s3-users/alice/")
 
@@ -144,14 +144,14 @@ def test_policies_are_put_listed_and_deleted(api, alice):
         ({}, "Invalid"),
     ],
 )
-def test_a_policy_that_is_none_is_refused(api, alice, body, code):
+def test_invalid_policy_returns_400(api, alice, body, code):
     answer = send(api, "put", "/api/s3-users/alice/policies/p/", body)
 
     assert (answer.status_code, answer.json()["code"]) == (400, code)
     assert users.get_user("alice").policies == {}
 
 
-def test_a_key_is_made_for_a_user_with_a_given_id_and_secret(api, alice):
+def test_key_is_created_with_given_id_and_secret(api, alice):
     given = {"owner": "alice", "access_key_id": "ALICE.KEY-1", "secret_key": " s e c r e t "}
     made = send(api, "post", "/api/access-keys/", given)
     again = send(api, "post", "/api/access-keys/", given)

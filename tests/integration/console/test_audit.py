@@ -28,7 +28,7 @@ def do(**told):
     services.record(services.Action(who="olga", via="api", action="POST /api/rules/", **told))
 
 
-def test_changes_logins_and_refusals_are_written_down(api, node):
+def test_changes_logins_and_refusals_are_audited(api, node):
     made = api.post("/api/buckets/", {"name": "photos"}, headers={"X-Forwarded-For": "1.2.3.4"})
     assert made.status_code == 201
     secret = {"name": "eu", "endpoints": ["127.0.0.5:9"], "pairing_key": "k" * 40}
@@ -79,7 +79,7 @@ def cut_off_until(number):
         lambda: (cut_off_from(2), do()),
     ],
 )
-def test_a_changed_log_is_noticed(node, harm):
+def test_tampering_with_audit_log_is_detected(node, harm):
     for _ in range(3):
         do()
     assert services.check().broken_at is None
@@ -90,7 +90,7 @@ def test_a_changed_log_is_noticed(node, harm):
         call_command("audit", "check")
 
 
-def test_old_entries_go_and_the_rest_is_still_whole(node, settings, monkeypatch):
+def test_pruning_old_entries_keeps_audit_log_verifiable(node, settings, monkeypatch):
     do()
     now = services.clock.utcnow()
     monkeypatch.setattr(services.clock, "utcnow", lambda: now + timedelta(days=2))
@@ -101,7 +101,7 @@ def test_old_entries_go_and_the_rest_is_still_whole(node, settings, monkeypatch)
     assert services.check() == services.Finding(1, None)
 
 
-def test_commands_leave_an_entry_without_their_secrets(node):
+def test_commands_are_audited_without_their_secrets(node):
     with logged(["create_user", "--secret-key", "very secret"]):
         audit_trail.note("s3 user", "ben", None, {"secret_key": "very secret"})
     with logged(["list_users"]):
@@ -112,13 +112,13 @@ def test_commands_leave_an_entry_without_their_secrets(node):
     assert "very secret" not in json.dumps(entry.changes) + entry.action
 
 
-def test_a_password_that_django_changes_leaves_an_entry(node):
+def test_password_change_through_django_is_audited(node):
     with logged(["changepassword", "olga"]):
         pass
     assert AuditEntry.objects.get().action == "changepassword"
 
 
-def test_entries_are_in_words_and_only_what_was_saved_is_done(console):
+def test_entries_are_readable_and_invalid_forms_are_marked_failed(console):
     path = "/admin/replication/bandwidthlimit/add/"
     for client, rate in ((Client(), "1 MB/s"), (console, "fast"), (console, "2 MB/s")):
         client.post(path, {"scope": "node", "bytes_per_second": rate})

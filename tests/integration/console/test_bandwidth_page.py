@@ -25,14 +25,14 @@ def act(console, model, row, action):
     return console.post(url, data, follow=True).content.decode()
 
 
-def test_the_page_says_what_holds_and_when(console, limit):
+def test_page_shows_limits_and_their_schedules(console, limit):
     page = console.get(reverse("admin:replication_bandwidthlimit_changelist")).content.decode()
     assert "eu-west-1" in page
     assert "Mon, Fri 22:00-06:00, no limit (UTC)" in page
     assert "1.0 MiB/s" in page
 
 
-def test_a_limit_is_lifted_and_brought_back_on_its_page(console, limit):
+def test_limit_is_lifted_and_restored_on_its_page(console, limit):
     assert "lifted for an hour: 1" in act(console, "bandwidthlimit", limit, "lift")
     limit.refresh_from_db()
     assert 3500 < limit.lifted_until.timestamp() - clock.now() <= 3600
@@ -41,7 +41,7 @@ def test_a_limit_is_lifted_and_brought_back_on_its_page(console, limit):
     assert limit.lifted_until is None
 
 
-def test_a_limit_is_made_by_its_form_or_refused_with_the_reason(console, region):
+def test_limit_form_creates_limit_or_shows_error(console, region):
     url = reverse("admin:replication_bandwidthlimit_add")
     form = {"scope": "region", "name": "mars", "bytes_per_second": "2048", "schedule": "[]"}
     assert "There is no region" in console.post(url, form).content.decode()
@@ -49,7 +49,7 @@ def test_a_limit_is_made_by_its_form_or_refused_with_the_reason(console, region)
     assert BandwidthLimit.objects.get().changed_by == "olga"
 
 
-def test_the_limit_of_a_rule_is_lifted_on_the_page_of_rules(console, bucket, region):
+def test_limit_of_a_rule_is_lifted_on_the_page_of_rules(console, bucket, region):
     rule = region_writes.save_rule(
         name="photos", bucket="photos", region=region, bandwidth_bytes_per_second=2048
     )
@@ -72,7 +72,7 @@ def test_limits_are_read_set_and_lifted_by_rest(console, region):
     assert "times such as 06:30" in answer.content.decode()
 
 
-def test_the_metrics_say_how_long_transfers_waited(console, region):
+def test_metrics_report_transfer_wait_time(console, region):
     Lane.objects.create(destination_kind="region", destination=region.name, throttled_seconds=12.5)
     page = metrics.page().decode()
     labels = '{destination="eu-west-1",kind="region"}'

@@ -30,7 +30,7 @@ def versioned(bucket):
     return bucket
 
 
-def test_buckets_are_counted_in_steps_of_the_index(bucket, put_object, monkeypatch, console):
+def test_bucket_usage_is_counted_in_batches(bucket, put_object, monkeypatch, console):
     monkeypatch.setattr(usage, "STEP_ROWS", 2)
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     bucket.refresh_from_db()
@@ -46,7 +46,7 @@ def test_buckets_are_counted_in_steps_of_the_index(bucket, put_object, monkeypat
     assert 'rs3gw_bucket_size_bytes{bucket="photos"} 30.0' in metrics
 
 
-def test_the_pages_cost_the_same_for_few_and_for_many(
+def test_page_query_count_is_constant(
     bucket, region, put_object, console, django_assert_max_num_queries
 ):
     region_writes.save_rule(name="copy", bucket="photos", region=region)
@@ -62,7 +62,7 @@ def test_the_pages_cost_the_same_for_few_and_for_many(
     assert page.count("eu-west-1 waiting") == 30
 
 
-def test_a_folder_shows_its_own_and_can_be_found_in(bucket, put_object, console):
+def test_folder_page_lists_and_searches_its_direct_children(bucket, put_object, console):
     for key in ("top", "2026/a.jpg", "2026/b.jpg", "2026//odd", EVIL):
         put_object(bucket, key)
     page = console.get(at("browse", bucket="photos", prefix="2026/")).content.decode()
@@ -74,7 +74,7 @@ def test_a_folder_shows_its_own_and_can_be_found_in(bucket, put_object, console)
     assert console.get(at("browse", bucket="nowhere")).status_code == 404
 
 
-def test_an_object_of_any_name_is_tagged_shared_and_deleted(bucket, put_object, console):
+def test_object_with_any_key_is_tagged_shared_and_deleted(bucket, put_object, console):
     access_keys.create_access_key()
     put_object(bucket, EVIL)
     page = at("object", bucket="photos", key=EVIL)
@@ -99,7 +99,7 @@ def test_an_object_of_any_name_is_tagged_shared_and_deleted(bucket, put_object, 
     assert {change["name"] for change in log} == {f"photos/{EVIL}"}
 
 
-def test_a_folder_is_made_and_deleted_with_all_in_it(versioned, put_object, console):
+def test_folder_is_created_and_deleted_recursively(versioned, put_object, console):
     console.post(at("new-folder", bucket="photos", prefix="2026/"), {"name": "may"})
     put_object(versioned, "2026/may/a.jpg")
     again = console.post(at("new-folder", bucket="photos", prefix="2026/"), {"name": "may"})
@@ -117,7 +117,7 @@ def test_a_folder_is_made_and_deleted_with_all_in_it(versioned, put_object, cons
     assert selectors.find_entry(versioned, "2026/may/a.jpg").sha256 == old.sha256
 
 
-def test_people_may_do_on_pages_what_they_may_do_by_rest(bucket, put_object, client):
+def test_page_permissions_match_rest_permissions(bucket, put_object, client):
     put_object(bucket, "a.jpg")
     content = "/api/buckets/photos/object/content/?key=a.jpg"
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))

@@ -40,7 +40,7 @@ def s3(bucket):
     return client_of_views()
 
 
-def test_what_the_forms_set_is_what_clients_get(console, s3):
+def test_settings_saved_in_forms_are_returned_to_s3_clients(console, s3):
     for name, fields, call, answered, shown in CHANGES:
         assert shown not in console.get(PAGE).text
         assert console.post(FORM + name, fields).status_code == 302, name
@@ -54,7 +54,7 @@ def test_what_the_forms_set_is_what_clients_get(console, s3):
     assert "Object Lock configuration is present" in console.post(FORM + "versioning", {}).text
 
 
-def test_a_rule_of_a_client_keeps_what_the_form_has_no_field_for(console, s3):
+def test_form_preserves_rule_fields_that_it_cannot_edit(console, s3):
     tag, cold = {"Key": "tier", "Value": "tmp"}, [{"Days": 3, "StorageClass": "GLACIER"}]
     rule = {"ID": "old", "Status": "Enabled", "Filter": {"Tag": tag}, "Transitions": cold}
     s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [rule]})
@@ -69,7 +69,7 @@ def test_a_rule_of_a_client_keeps_what_the_form_has_no_field_for(console, s3):
     assert console.get(REST).json()["lifecycle"] == ""
 
 
-def test_the_preview_says_what_a_rule_would_delete(console, bucket, put_object, monkeypatch):
+def test_lifecycle_preview_shows_objects_to_be_deleted(console, bucket, put_object, monkeypatch):
     for key in ("logs/a", "logs/b", "other"):
         put_object(bucket, key)
     assert "would delete no objects" in console.post(PREVIEW + "lifecycle", RULE).text
@@ -95,7 +95,7 @@ def preview_in_days(console, monkeypatch, days, actions):
 
 
 @pytest.mark.parametrize("protection", ["history", "lock"])
-def test_the_preview_leaves_out_protected_versions(console, s3, monkeypatch, protection):
+def test_preview_leaves_out_protected_versions(console, s3, monkeypatch, protection):
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
     lock = {}
     if protection == "lock":
@@ -116,7 +116,7 @@ def test_the_preview_leaves_out_protected_versions(console, s3, monkeypatch, pro
         assert (due["older_versions"], due["size_bytes"], due["protected_versions"]) == expected
 
 
-def test_the_preview_counts_transitions_and_uploads(console, s3, monkeypatch):
+def test_preview_counts_transitions_and_uploads(console, s3, monkeypatch):
     StorageClass.objects.create(name="COLD", uid="cold")
     s3.put_object(Bucket="photos", Key="large", Body=b"x" * 300_000)
     s3.put_object(Bucket="photos", Key="small", Body=b"x")
@@ -133,7 +133,7 @@ def test_the_preview_counts_transitions_and_uploads(console, s3, monkeypatch):
         assert [due[name] for name in names] == expected
 
 
-def test_a_buckets_rules_are_run_on_request(console, s3, monkeypatch):
+def test_lifecycle_rules_run_on_demand(console, s3, monkeypatch):
     for key in ("logs/a", "logs/b", "other"):
         s3.put_object(Bucket="photos", Key=key, Body=b"x")
     s3.create_multipart_upload(Bucket="photos", Key="logs/unfinished")
@@ -167,7 +167,7 @@ def test_a_buckets_rules_are_run_on_request(console, s3, monkeypatch):
     assert refused.status_code >= 400 and "eu-west-1" in refused.text
 
 
-def test_templates_add_to_a_policy_that_is_checked(console, s3):
+def test_policy_templates_extend_and_validate_the_policy(console, s3):
     for name in BUCKET_TEMPLATES:
         text = console.get(f"{FORM}policy&template={name}").context["form"].initial["text"]
         if "ACCOUNT-ID" in text:
@@ -183,7 +183,7 @@ def test_templates_add_to_a_policy_that_is_checked(console, s3):
     assert "{typed" in refused and "line 1, column 2" in refused
 
 
-def test_rest_sets_and_removes_documents(api, s3):
+def test_rest_sets_and_removes_setting_documents(api, s3):
     def put(name, document):
         return api.put(f"{REST}{name}/", {"document": document}, content_type="application/json")
 
@@ -194,7 +194,7 @@ def test_rest_sets_and_removes_documents(api, s3):
         assert put(name, document).status_code == 400
 
 
-def test_a_viewer_sees_every_setting_and_changes_none(client, bucket):
+def test_viewer_sees_every_setting_and_changes_none(client, bucket):
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     assert "keep the newest" in client.get(PAGE).text
     for page in (PAGE, "/admin/usage/"):
@@ -205,7 +205,7 @@ def test_a_viewer_sees_every_setting_and_changes_none(client, bucket):
     assert client.put(REST + "policy/").status_code == 403
 
 
-def test_a_policy_that_cannot_be_read_can_be_removed(console, bucket):
+def test_unparsable_policy_can_be_removed(console, bucket):
     bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value="{broken")
     assert "cannot read the policy" in console.get(PAGE).text
     assert "{broken" in console.get(FORM + "policy&template=Only over HTTPS").text

@@ -50,7 +50,7 @@ def parsers_of(name):
     return {name: parser}
 
 
-def test_every_command_that_reports_can_do_so_in_json():
+def test_every_reporting_command_supports_json():
     parsers = {said: parser for name in OURS for said, parser in parsers_of(name).items()}
     deaf = {
         said for said, parser in parsers.items() if "--json" not in parser._option_string_actions
@@ -60,7 +60,7 @@ def test_every_command_that_reports_can_do_so_in_json():
 
 
 @pytest.mark.parametrize("asked", ASKED)
-def test_the_answer_to_a_program_is_json_and_nothing_else(node, asked):
+def test_json_output_contains_only_json(node, asked):
     out = StringIO()
     call_command(*asked.split(), "--json", stdout=out)
 

@@ -108,7 +108,7 @@ def run(capsys, *arguments):
     return 0, capsys.readouterr().out
 
 
-def test_a_region_becomes_what_a_file_says_and_tells_it_again(wanted, tmp_path, capsys):
+def test_applied_configuration_is_exported_unchanged(wanted, tmp_path, capsys):
     status, said = run(capsys, "plan", wanted)
     assert status == 2
     assert "+ bucket photos" in said
@@ -148,9 +148,7 @@ def test_a_region_becomes_what_a_file_says_and_tells_it_again(wanted, tmp_path, 
     assert set(Register.objects.values_list("scope", "name", "hlc")) == before
 
 
-def test_what_was_changed_since_is_changed_back_and_what_is_new_goes_with_prune(
-    wanted, tmp_path, capsys
-):
+def test_apply_reverts_drift_and_prune_removes_extras(wanted, tmp_path, capsys):
     run(capsys, "apply", wanted, "--yes")
     exported = tmp_path / "exported.yaml"
     run(capsys, "export", "-o", exported)
@@ -177,9 +175,7 @@ def test_what_was_changed_since_is_changed_back_and_what_is_new_goes_with_prune(
     assert BucketReplicationConfig.objects.get(name="photos-to-eu").is_paused
 
 
-def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
-    node, wanted, capsys
-):
+def test_invalid_file_reports_all_errors_and_changes_nothing(node, wanted, capsys):
     given = {
         "users": {"alice": {"emial": "x"}, "bob": {"email": "nowhere"}},
         "access_keys": {"KEY": {"is_enabled": "perhaps"}, "OLD": {"ends_at": "soon"}},
@@ -225,9 +221,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
     assert Register.objects.count() == 0
 
 
-def test_a_run_that_fails_says_how_far_it_came_and_goes_on_the_next_time(
-    wanted, capsys, monkeypatch
-):
+def test_failed_apply_reports_progress_and_resumes_on_next_run(wanted, capsys, monkeypatch):
     monkeypatch.delenv("EU_KEY")
     with pytest.raises(CommandError, match="The secret EU_KEY is missing; nothing was changed"):
         call_command("config", "apply", str(wanted), "--yes")
@@ -243,7 +237,7 @@ def test_a_run_that_fails_says_how_far_it_came_and_goes_on_the_next_time(
     assert run(capsys, "plan", wanted)[0] == 0
 
 
-def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_gone(wanted, capsys):
+def test_replicated_bucket_keeps_versioning_until_its_rules_are_removed(wanted, capsys):
     assert run(capsys, "apply", wanted, "--yes")[0] == 0
     suspended = WANTED.replace("versioning: Enabled", "versioning: Suspended")
     wanted.write_text(suspended)
@@ -281,14 +275,14 @@ def test_fields_that_come_from_rest_keep_their_released_order_types_and_defaults
     assert repr(kind.defaults) == repr(yaml.safe_load(released))
 
 
-def test_a_plan_is_never_mistaken_for_a_typing_error(wanted, capsys):
+def test_usage_errors_exit_with_1_and_apply_needs_confirmation(wanted, capsys):
     assert run(capsys, "plan", wanted, "--prnue")[0] == 1
     assert run(capsys, "plan", "nowhere.yaml")[0] == 1
     with pytest.raises(CommandError, match="then add --yes"):
         call_command("config", "apply", str(wanted))
 
 
-def test_what_another_region_shares_is_referred_to_and_left_alone(node):
+def test_shared_region_can_be_referenced_but_not_changed(node):
     ReplicationRegion.objects.create(
         name="cold", kind="s3", endpoints=["https://127.0.0.7:9"], home="eu-west-1"
     )
@@ -301,7 +295,7 @@ def test_what_another_region_shares_is_referred_to_and_left_alone(node):
         services.plan({"regions": {"cold": {"kind": "s3", "endpoints": ["http://127.0.0.8:9"]}}})
 
 
-def test_rest_does_the_same_and_takes_secrets_from_the_request(wanted, console, client):
+def test_rest_applies_configuration_with_secrets_from_request(wanted, console, client):
     def post(name, **body):
         return console.post(
             f"/api/config/{name}/", json.dumps(body), content_type="application/json"
@@ -324,7 +318,7 @@ def test_rest_does_the_same_and_takes_secrets_from_the_request(wanted, console, 
     assert console.get("/api/config/").status_code in (401, 403)
 
 
-def test_a_role_applies_what_it_may_change_by_hand_and_nothing_besides(wanted, console, client):
+def test_apply_is_limited_to_permissions_of_the_role(wanted, console, client):
     def post(name, user, configuration):
         client.force_login(user)
         body = json.dumps({"configuration": configuration, "secrets": SECRETS})

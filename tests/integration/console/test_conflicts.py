@@ -51,7 +51,7 @@ def test_conflicts_are_listed_and_filtered_by_rest(api, conflict):
     assert [write["is_shown"] for write in told["writes"]] == [False, True]
 
 
-def test_a_conflict_is_settled_by_rest(api, conflict, bucket):
+def test_conflict_is_resolved_by_rest(api, conflict, bucket):
     path = f"/api/conflicts/{conflict().identity}"
     first = api.get(path).json()["writes"][0]["write"]
     content = api.get(f"{path}/content?write={first}")
@@ -62,7 +62,7 @@ def test_a_conflict_is_settled_by_rest(api, conflict, bucket):
     assert selectors.find_entry(bucket, "k").headers.metadata == {}
 
 
-def test_many_are_settled_by_rest(api, conflict, bucket):
+def test_conflicts_are_resolved_in_bulk_by_rest(api, conflict, bucket):
     conflicts.save_strategy(bucket=bucket, kind="vector_clock_merge")
     for key in "abc":
         conflict(key)
@@ -76,7 +76,7 @@ def test_many_are_settled_by_rest(api, conflict, bucket):
     assert "not a preference" in refused.json()["message"]
 
 
-def test_the_strategy_of_a_bucket_is_set_by_rest(api, bucket):
+def test_strategy_of_a_bucket_is_set_by_rest(api, bucket):
     path = "/api/buckets/photos/conflict-resolution"
     assert api.get(path).json()["strategy"] == "last_write_wins"
     told = send(api, "put", path, {"strategy": "custom", "resolver": "largest"}).json()
@@ -86,7 +86,7 @@ def test_the_strategy_of_a_bucket_is_set_by_rest(api, bucket):
     assert "RS3GW_CONFLICT_RESOLVERS" in refused.json()["message"]
 
 
-def test_the_page_shows_what_differs_and_takes_the_decision(console, conflict, bucket):
+def test_conflict_page_shows_differences_and_resolves(console, conflict, bucket):
     record = conflict()
     assert b"photos" in console.get(PAGE).content
     page = console.get(f"{PAGE}{record.pk}/change/?text=1").content.decode()
@@ -108,7 +108,7 @@ def test_the_page_shows_what_differs_and_takes_the_decision(console, conflict, b
     assert selectors.find_entry(bucket, "k").headers.metadata == {"colour": "red"}
 
 
-def test_both_are_kept_and_others_are_decided_alike(console, conflict, bucket):
+def test_keep_both_applies_to_other_conflicts_under_prefix(console, conflict, bucket):
     records = [conflict(key) for key in ("a/1", "a/2", "b/3")]
     path = f"{PAGE}{records[0].pk}/"
     page = console.get(f"{path}change/").content.decode()
@@ -135,13 +135,13 @@ def test_texts_are_compared_and_a_decision_undone_by_rest(api, conflict, bucket)
     assert selectors.find_entry(bucket, "k").headers.metadata == {"colour": "red"}
 
 
-def test_the_list_settles_what_was_chosen(console, conflict):
+def test_list_action_resolves_selected_conflicts(console, conflict):
     record = conflict()
     chosen = {"action": "keep_shown", "_selected_action": [record.pk]}
     assert b"1 settled" in console.post(PAGE, chosen, follow=True).content
 
 
-def test_the_strategy_is_on_the_page_of_the_bucket(console, bucket):
+def test_bucket_page_has_conflict_strategy(console, bucket):
     page = console.get(f"/admin/buckets/settings/?bucket={bucket.name}&rollout=1")
     assert b"in effect on 1 of 1 nodes" in page.content
     path = f"/admin/buckets/setting/?bucket={bucket.name}&name=conflict_resolution"
@@ -153,7 +153,7 @@ def test_the_strategy_is_on_the_page_of_the_bucket(console, bucket):
     assert str(conflicts.get_strategy(bucket).kind) == "first_write_wins"
 
 
-def test_who_may_only_look_cannot_decide(client, conflict, django_user_model):
+def test_viewer_cannot_resolve_conflicts(client, conflict, django_user_model):
     from django.contrib.auth.models import Permission
 
     viewer = django_user_model.objects.create_user("viewer", password="v", is_staff=True)

@@ -41,7 +41,7 @@ def versions_of(s3, bucket="photos"):
     return s3.list_object_versions(Bucket=bucket).get("Versions", [])
 
 
-def test_a_bucket_is_emptied_and_can_be_deleted(api, s3):
+def test_bucket_is_emptied_and_can_be_deleted(api, s3):
     put(s3, "a", "b/1", "b/2")
     s3.create_multipart_upload(Bucket="photos", Key="m")
     job = empty(api)
@@ -50,13 +50,13 @@ def test_a_bucket_is_emptied_and_can_be_deleted(api, s3):
     s3.delete_bucket(Bucket="photos")
 
 
-def test_a_folder_is_emptied(api, s3):
+def test_folder_is_emptied(api, s3):
     put(s3, "a", "b", "b/1", "b/2", "c")
     empty(api, prefix="b/")
     assert [found["Key"] for found in versions_of(s3)] == ["a", "b", "c"]
 
 
-def test_older_versions_go_too_and_locked_ones_stay(api, s3):
+def test_emptying_deletes_noncurrent_versions_and_keeps_locked_ones(api, s3):
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     until = clock.utcnow() + timedelta(days=1)
     put(s3, "a", "a", "b", bucket="locked")
@@ -78,7 +78,7 @@ def test_older_versions_go_too_and_locked_ones_stay(api, s3):
     assert "DeleteMarkers" not in left
 
 
-def test_what_is_written_after_the_start_stays(api, s3, monkeypatch):
+def test_objects_written_after_job_start_are_kept(api, s3, monkeypatch):
     put(s3, "a")
     answer = api.post("/api/buckets/photos/empty/", "{}", content_type="application/json")
     put(s3, "b")
@@ -89,14 +89,14 @@ def test_what_is_written_after_the_start_stays(api, s3, monkeypatch):
     assert [found["Key"] for found in versions_of(s3)] == ["b"]
 
 
-def test_jobs_are_not_started_by_the_general_call(api, s3):
+def test_generic_jobs_endpoint_refuses_empty_job(api, s3):
     order = json.dumps({"kind": "empty", "bucket": "photos"})
     answer = api.post("/api/jobs/", order, content_type="application/json")
     assert answer.status_code == 400
     assert "/api/buckets/{name}/empty/" in answer.content.decode()
 
 
-def test_the_admin_says_what_goes_and_starts_the_job(console, s3):
+def test_admin_previews_deletions_and_starts_the_job(console, s3):
     put(s3, "b/1", "b/2", "c")
     page = "/admin/buckets/empty/?bucket=photos&prefix=b/"
     assert "2 objects" in console.get(page).content.decode()
@@ -109,7 +109,7 @@ def test_the_admin_says_what_goes_and_starts_the_job(console, s3):
     assert [found["Key"] for found in versions_of(s3)] == ["c"]
 
 
-def test_more_versions_than_a_page_holds_are_counted_and_deleted(api, s3, monkeypatch):
+def test_versions_beyond_one_page_are_counted_and_deleted(api, s3, monkeypatch):
     monkeypatch.setattr(listing, "PAGE_ROWS", 2)
     monkeypatch.setattr(jobs, "BATCH", 1)
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
@@ -120,7 +120,7 @@ def test_more_versions_than_a_page_holds_are_counted_and_deleted(api, s3, monkey
     assert s3.list_buckets()["Buckets"] == []
 
 
-def test_a_bucket_needs_its_name_typed_and_stays_if_it_is_in_use(console, s3):
+def test_bucket_deletion_needs_typed_name_and_spares_new_writes(console, s3):
     put(s3, "a")
     page = "/admin/buckets/empty/?bucket=photos&delete=1"
     assert "Type photos to confirm." in console.post(page, {"name": "videos"}).text

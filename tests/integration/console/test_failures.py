@@ -26,7 +26,7 @@ def post(client, path, **body):
     return client.post(path, json.dumps(body), content_type="application/json")
 
 
-def test_failures_are_grouped_by_cause_with_what_helps(console, failed):
+def test_failures_are_grouped_by_cause_with_advice(console, failed):
     found = console.get("/api/failures/").json()["failures"]
     assert [(row["cause"], row["state"], row["count"]) for row in found] == [
         ("refused", "parked", 3),
@@ -38,7 +38,7 @@ def test_failures_are_grouped_by_cause_with_what_helps(console, failed):
     assert found[1]["said"] == ""
 
 
-def test_a_group_is_tried_again_or_given_up(console, failed):
+def test_failure_group_is_retried_or_skipped(console, failed):
     assert post(console, "/api/failures/skip/", **GROUP).json()["fields"].keys() == {"reason"}
     assert post(console, "/api/failures/retry/", **GROUP).json() == {"count": 3}
     assert Delivery.objects.filter(cause="refused", state="retry", attempts=0).count() == 3
@@ -50,7 +50,7 @@ def test_a_group_is_tried_again_or_given_up(console, failed):
     }
 
 
-def test_a_link_that_fails_is_one_failure_of_all_that_waits(console, lane, make_events):
+def test_failing_link_groups_its_pending_changes_as_one_failure(console, lane, make_events):
     make_events(4, age_seconds=60)
     Lane.objects.update(attempts=3, last_error="HTTPConnectionPool(host='x'): Max retries")
     [found] = failures()
@@ -66,7 +66,7 @@ def test_a_link_that_fails_is_one_failure_of_all_that_waits(console, lane, make_
     assert Lane.objects.get().attempts == 0
 
 
-def test_the_overview_says_what_helps_a_link_that_is_shut(console, lane, make_events):
+def test_overview_shows_advice_for_open_circuit_breaker(console, lane, make_events):
     make_events(1)
     PeerLink.objects.create(
         kind="member", destination="node-2", traffic="data", state="open", cause="peer_full"

@@ -33,7 +33,7 @@ def test_no_operation_reads_an_omitted_field_as_a_value(db):
 
 
 @pytest.mark.parametrize("kind", ENCODINGS)
-def test_a_rule_and_a_region_keep_omitted_booleans(api, bucket, kind):
+def test_rule_and_a_region_keep_omitted_booleans(api, bucket, kind):
     def send(method, path, **values):
         answer = api.generic(method, f"/api/{path}/", ENCODINGS[kind](values), kind)
         assert answer.status_code < 300, answer.text

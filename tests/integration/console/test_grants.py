@@ -49,12 +49,12 @@ def test_only_admins_grant_by_rest_and_it_is_audited(api):
         ("eu-west-1/alice", ["payroll"], "decides itself"),
     ],
 )
-def test_an_invalid_grant_is_refused_with_its_reason(api, name, buckets, reason):
+def test_invalid_grant_is_refused_with_its_reason(api, name, buckets, reason):
     answer = api.put(f"/api/grants/{name}/", {"buckets": buckets}, JSON)
     assert (answer.status_code, reason in answer.text) == (400, True)
 
 
-def test_the_configuration_file_has_grants_and_an_earlier_file_revokes_none():
+def test_configuration_has_grants_and_older_file_format_revokes_none():
     def apply(document):
         config.apply(config.plan(document, is_pruning=True), secret_of=str, author="olga")
 
@@ -68,7 +68,7 @@ def test_the_configuration_file_has_grants_and_an_earlier_file_revokes_none():
     assert not grant_rows.grants()
 
 
-def test_the_admin_grants_shows_and_revokes(console, cloud):
+def test_admin_creates_shows_and_revokes_grants(console, cloud):
     values = {"account": "alice", "region": "cloud", "buckets": "acme-*"}
     assert (
         console.post(reverse("admin:replication_replicationgrant_add"), values).status_code == 302

@@ -100,7 +100,7 @@ def run_lifecycle():
     Walk(now=clock.utcnow(), day_seconds=DAY_SECONDS, start=Position()).run(is_acting=True)
 
 
-def test_clients_list_read_and_copy_the_past(s3, view):
+def test_clients_list_read_and_copy_from_past_view(s3, view):
     assert (contents(s3, view), contents(s3)) == (THEN, NOW)
     top = s3.list_objects(Bucket=view, Delimiter="/")
     assert (top["Name"], top["CommonPrefixes"]) == (view, [{"Prefix": "dir/"}])
@@ -112,14 +112,14 @@ def test_clients_list_read_and_copy_the_past(s3, view):
     assert contents(s3) == NOW | THEN
 
 
-def test_the_past_has_the_cors_rules_of_its_bucket(s3, view, rf):
+def test_past_view_uses_cors_rules_of_its_bucket(s3, view, rf):
     rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}
     s3.put_bucket_cors(Bucket="photos", CORSConfiguration={"CORSRules": [rule]})
     headers = {"Origin": "https://example.com", "Access-Control-Request-Method": "GET"}
     assert endpoint(rf.options(f"/{view}/b", headers=headers)).status_code == 200
 
 
-def test_the_policy_of_a_key_also_limits_the_past(view):
+def test_key_policy_also_limits_past_view(view):
     s3 = client_of("root", policy=policy(["s3:GetObject", "s3:PutObject", "s3:ListBucket"]))
     assert contents(s3) == NOW
     assert error_of(s3.list_objects, Bucket=view) == "AccessDenied"
@@ -129,7 +129,7 @@ def test_the_policy_of_a_key_also_limits_the_past(view):
         assert error_of(s3.copy_object, **copy) == "AccessDenied"
 
 
-def test_the_past_is_read_only_and_needs_a_valid_time(s3, view):
+def test_past_view_is_read_only_and_needs_valid_time(s3, view):
     for call in (s3.put_object, s3.delete_object, s3.create_multipart_upload):
         assert error_of(call, Bucket=view, Key="b") == "AccessDenied"
     assert error_of(s3.delete_bucket, Bucket=view) == "AccessDenied"
@@ -140,7 +140,7 @@ def test_the_past_is_read_only_and_needs_a_valid_time(s3, view):
     assert contents(s3, "photos--at-00010101-0000") == {}
 
 
-def test_the_past_needs_the_permissions_for_versions(api, s3, view):
+def test_past_view_requires_version_permissions(api, s3, view):
     def allow(*actions):
         resources = ["arn:aws:s3:::photos", "arn:aws:s3:::photos/*"]
         statement = {"Effect": "Allow", "Principal": "*", "Action": actions, "Resource": resources}
@@ -161,7 +161,7 @@ def test_the_past_needs_the_permissions_for_versions(api, s3, view):
     assert contents(s3, view) == THEN
 
 
-def test_the_owners_key_cannot_destroy_history(api, s3, view, wait):
+def test_owners_key_cannot_destroy_history(api, s3, view, wait):
     every = versions(s3)
     answer = s3.delete_objects(
         Bucket="photos", Delete={"Objects": every}, BypassGovernanceRetention=True
@@ -181,12 +181,12 @@ def test_the_owners_key_cannot_destroy_history(api, s3, view, wait):
     assert contents(s3, view) == {"same": "old same"}
 
 
-def test_an_empty_bucket_with_history_cannot_be_deleted(api, bucket):
+def test_empty_bucket_with_history_cannot_be_deleted(api, bucket):
     keep(api, days=1)
     assert error_of(client_of_views().delete_bucket, Bucket="photos") == "AccessDenied"
 
 
-def test_versions_expire_by_when_they_were_replaced(api, s3, view, wait):
+def test_versions_expire_by_time_of_replacement(api, s3, view, wait):
     wait(4 * DAY_SECONDS)
     before = versions(s3)
     run_lifecycle()
@@ -233,7 +233,7 @@ def test_another_region_cannot_destroy_history(s3, view, region):
         assert s3.head_object(Bucket="photos", Key=key, VersionId="copy")["VersionId"] == "copy"
 
 
-def test_the_past_shows_the_winner_of_a_conflict(s3, region, wait):
+def test_past_view_shows_conflict_winner(s3, region, wait):
     bucket = selectors.get_bucket("photos")
     conflicts.save_strategy(bucket=bucket, kind="custom", resolver="region us-east-1", author="")
     receive(from_europe("same", 1, version_id="m", is_delete_marker=True, context=VectorClock()))
@@ -245,7 +245,7 @@ def test_the_past_shows_the_winner_of_a_conflict(s3, region, wait):
     assert contents(s3, view) == {"same": "old same"}
 
 
-def test_a_job_restores_a_part_or_exactly_the_whole(api, s3, moment):
+def test_job_restores_part_of_bucket_or_its_exact_state(api, s3, moment):
     restore(api, as_of=moment.isoformat(), names=["dir/", "a", "new"], delete_newer=True)
     assert contents(s3) == THEN | NOW
     s3.put_object(Bucket="photos", Key="same", Body="old same", Metadata={"pay": "here"})
@@ -254,7 +254,7 @@ def test_a_job_restores_a_part_or_exactly_the_whole(api, s3, moment):
     assert s3.head_object(Bucket="photos", Key="same")["Metadata"] == {}
 
 
-def test_the_admin_shows_downloads_and_restores(console, s3, moment, view):
+def test_admin_shows_downloads_and_restores_past_versions(console, s3, moment, view):
     page = f"/admin/buckets/history/?bucket=photos&at={moment:%F+%T}"
     text = console.get(page).text
     for part in (view, "Deleted", "Unchanged", "Kept for 3 days", "Object Lock", "Delete guard"):
@@ -275,7 +275,7 @@ def test_the_admin_shows_downloads_and_restores(console, s3, moment, view):
     assert keep(console, days=0).status_code == 403
 
 
-def test_the_setting_is_checked_audited_and_in_the_configuration(api, console, bucket):
+def test_history_setting_is_validated_audited_and_exported(api, console, bucket):
     assert keep(api, days=-1).status_code == keep(api, days=0, delete_older=True).status_code == 400
     console.post("/admin/buckets/setting/?bucket=photos&name=history", {"days": "7"})
     assert api.get("/api/buckets/photos/history/").json()["days"] == 7

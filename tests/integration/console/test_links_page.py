@@ -26,14 +26,14 @@ def act(console, link, action, **fields):
     return console.post(url, data, follow=True)
 
 
-def test_the_page_says_who_is_left_alone_and_why(console, refused):
+def test_page_shows_blocked_peer_and_reason(console, refused):
     page = console.get(reverse("admin:replication_peerlink_changelist")).content.decode()
     assert "Not sending" in page
     assert "check secrets and pairing keys" in page
     assert "node-2 answered 401" in page
 
 
-def test_a_link_is_forced_and_freed_on_its_page(console, refused):
+def test_circuit_breaker_is_forced_and_released_on_its_page(console, refused):
     page = act(console, refused, "force_closed", minutes="5").content.decode()
     assert "forced closed for 5 minutes: 1" in page
     refused.refresh_from_db()
@@ -58,14 +58,14 @@ def test_links_are_listed_and_forced_by_rest(console, refused):
     assert answer.status_code == 404
 
 
-def test_the_overview_and_the_metrics_say_that_somebody_must_act(console, refused):
+def test_overview_and_metrics_report_blocked_link(console, refused):
     assert "Nothing is sent to node-2 until you act" in console.get("/admin/").content.decode()
     page = metrics.page().decode()
     assert 'rs3gw_breaker_state{destination="node-2",kind="member",traffic="data"} 2.0' in page
     assert "rs3gw_backlog_events 0.0" in page
 
 
-def test_backpressure_of_a_bucket_by_rest_and_on_its_page(console, bucket):
+def test_bucket_backpressure_is_set_by_rest_and_on_its_page(console, bucket):
     url = "/api/buckets/photos/backpressure"
     assert console.get(url).json() == {}
     given = {"policy": "reject", "hard_age_seconds": 30}

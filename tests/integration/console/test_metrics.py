@@ -35,14 +35,14 @@ def scrape(scraper):
 
 
 @pytest.mark.parametrize("name", sorted(SPECIFIED))
-def test_every_specified_name_is_there_with_its_type(scraper, name):
+def test_every_specified_metric_is_exported_with_its_type(scraper, name):
     page = scrape(scraper)
 
     assert f"# TYPE {name} {SPECIFIED[name]}" in page
     assert any(line.startswith((f"{name} ", f"{name}{{")) for line in page.splitlines())
 
 
-def test_all_five_states_are_always_there(scraper):
+def test_node_count_is_exported_for_every_state(scraper):
     page = scrape(scraper)
 
     for state in NodeState:
@@ -50,7 +50,7 @@ def test_all_five_states_are_always_there(scraper):
         assert f'rs3gw_cluster_nodes_total{{state="{state.value}"}} {count}.0' in page
 
 
-def test_numbers_come_from_the_database(scraper, lane, make_events, park):
+def test_metric_values_come_from_the_database(scraper, lane, make_events, park):
     park(make_events(3, age_seconds=30)[:1])
     ConflictCount.objects.create(strategy="last_write_wins", detected=42, resolved=41)
     page = scrape(scraper)
@@ -67,27 +67,27 @@ def test_numbers_come_from_the_database(scraper, lane, make_events, park):
     assert float(lag.split()[1]) >= 29
 
 
-def test_no_name_stands_twice(scraper):
+def test_metric_names_are_unique(scraper):
     types = [line for line in scrape(scraper).splitlines() if line.startswith("# TYPE")]
 
     assert len(types) == len(set(types))
 
 
 @pytest.mark.parametrize("given", ["", "Bearer wrong", "Bearer ", "Bearer", "Token nope"])
-def test_the_page_is_not_for_strangers(node, settings, given):
+def test_metrics_require_authentication(node, settings, given):
     settings.RS3GW_METRICS_TOKEN = "scrape me"
     headers = {"Authorization": given} if given else {}
 
     assert Client(headers=headers).get("/metrics").status_code == 401
 
 
-def test_an_empty_token_setting_lets_nobody_in(node, settings):
+def test_empty_metrics_token_grants_no_access(node, settings):
     settings.RS3GW_METRICS_TOKEN = ""
 
     assert Client(headers={"Authorization": "Bearer "}).get("/metrics").status_code == 401
 
 
-def test_staff_may_read_it_with_any_accept_header(operator):
+def test_staff_can_read_metrics_with_any_accept_header(operator):
     given = base64.b64encode(f"olga:{PASSWORD}".encode()).decode()
     staff = Client(
         headers={"Authorization": f"Basic {given}", "Accept": "application/openmetrics-text"}
@@ -99,13 +99,13 @@ def test_staff_may_read_it_with_any_accept_header(operator):
 
 
 @pytest.mark.parametrize("path", ["/healthz/live", "/healthz/ready", "/healthz/ready/"])
-def test_a_healthy_node_says_ok_to_anyone(client, node, path):
+def test_healthy_node_returns_ok_without_login(client, node, path):
     answer = client.get(path)
 
     assert (answer.status_code, answer.content) == (200, b"ok")
 
 
-def test_a_node_without_its_database_is_alive_but_not_ready(client, node, monkeypatch):
+def test_node_without_its_database_is_alive_but_not_ready(client, node, monkeypatch):
     def fail(*_):
         raise OperationalError("gone")
 
@@ -117,7 +117,7 @@ def test_a_node_without_its_database_is_alive_but_not_ready(client, node, monkey
     assert (answer.status_code, answer.content) == (503, b"database")
 
 
-def test_a_node_that_is_no_member_yet_says_whom_it_waits_for(client, node, monkeypatch):
+def test_joining_node_is_not_ready_and_names_awaited_peer(client, node, monkeypatch):
     waits = replace(
         cluster.self_info(),
         state=NodeState.JOINING,
@@ -134,7 +134,7 @@ def test_a_node_that_is_no_member_yet_says_whom_it_waits_for(client, node, monke
 
 
 @pytest.mark.parametrize("state", [NodeState.JOINING, NodeState.LEAVING])
-def test_a_node_that_comes_or_goes_is_not_ready(client, node, monkeypatch, state):
+def test_joining_or_leaving_node_is_not_ready(client, node, monkeypatch, state):
     own = replace(cluster.self_info(), state=state)
     monkeypatch.setattr(cluster, "self_info", lambda: own)
     answer = client.get("/healthz/ready")
@@ -142,7 +142,7 @@ def test_a_node_that_comes_or_goes_is_not_ready(client, node, monkeypatch, state
     assert (answer.status_code, answer.content.decode()) == (503, state.value)
 
 
-def test_health_and_metrics_answer_to_addresses_that_the_admin_refuses(client, settings):
+def test_health_and_metrics_accept_hosts_that_admin_refuses(client, settings):
     settings.ALLOWED_HOSTS = ["admin.example.com"]
     ask = {
         path: client.get(path, headers={"host": "10.0.0.7"})

@@ -8,7 +8,7 @@ from django.test import Client
 from tests.monitoring import ROOT, alerts, dashboard_expressions, metrics_in
 
 
-def test_alerts_and_dashboards_ask_only_for_metrics_that_a_node_has(node, settings):
+def test_alerts_and_dashboards_use_only_exported_metrics(node, settings):
     # What the web process counts is there once it has loaded what counts.
     for name in (
         "rs3gw.s3.metrics",
@@ -28,7 +28,7 @@ def test_alerts_and_dashboards_ask_only_for_metrics_that_a_node_has(node, settin
         assert metrics_in(expression) - there == set(), expression
 
 
-def test_every_alert_has_its_place_on_the_page_that_says_what_to_do():
+def test_every_alert_has_a_runbook_section():
     page = (ROOT / "docs" / "alerts.md").read_text(encoding="utf-8")
     names = [rule["alert"] for rule in alerts()]
 

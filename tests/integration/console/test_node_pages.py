@@ -13,7 +13,7 @@ from rs3gw.common.environment import env
 from rs3gw.console.effective_settings import read_manual, without_secrets
 
 
-def test_the_settings_are_shown_and_no_secret_is(console, bucket):
+def test_settings_page_hides_secrets(console, bucket):
     bandwidth.save_limit(scope="node", bytes_per_second=2**20)
     bucket_writes.put_backpressure(bucket, {"policy": "reject"}, author="olga")
     page = console.get(reverse("admin:settings")).content.decode()
@@ -29,7 +29,7 @@ def test_the_settings_are_shown_and_no_secret_is(console, bucket):
         assert os.environ[name] not in page
 
 
-def test_addresses_lose_their_passwords():
+def test_passwords_in_urls_are_masked():
     assert without_secrets("postgres://u:p@db:5432/x?password=q") == "postgres://db:5432/x"
     assert "p/w" not in without_secrets("redis://u:p/w@db:6379/0")
     found = dict(read_manual("## A\n| `RS3GW_X` | `1` | See [b](c.md), `d`. |"))
@@ -42,7 +42,7 @@ def test_addresses_lose_their_passwords():
         del os.environ["RS3GW_TEST_URL"]
 
 
-def test_an_outage_is_thought_through_on_its_page(console, bucket, region, put_object):
+def test_outage_page_simulates_an_outage(console, bucket, region, put_object):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     put_object(bucket, "a", b"x" * 5000)
     ensure_lanes()
@@ -56,7 +56,7 @@ def test_an_outage_is_thought_through_on_its_page(console, bucket, region, put_o
 
 
 @pytest.mark.parametrize("name", ["admin:settings", "admin:outage", "admin:connect"])
-def test_a_page_is_not_for_everybody(client, node, name):
+def test_node_pages_return_403_without_permission(client, node, name):
     viewer = get_user_model().objects.create_user("vera", password="x", is_staff=True)
     client.force_login(viewer)
     assert client.get(reverse(name)).status_code == 403

@@ -52,7 +52,7 @@ def members(node, settings):
     yield
 
 
-def test_the_nodes_are_shown_with_room_share_and_what_if_they_fail(members, console):
+def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, console):
     disk_space.consume("node-2", [5 * GIB, 100 * GIB])
     disk_space.consume("node-2", [-1, "much"])
     cluster.forget()
@@ -68,7 +68,7 @@ def test_the_nodes_are_shown_with_room_share_and_what_if_they_fail(members, cons
     assert told["node-3"]["disk_free_bytes"] is None
 
 
-def test_a_disk_that_holds_no_bodies_limits_none(members, console, settings):
+def test_disk_space_is_not_reported_with_s3_body_store(members, console, settings):
     disk_space.consume("node-2", [5 * GIB, 100 * GIB])
     cluster.forget()
     settings.RS3GW_BODY_STORE = "s3"
@@ -80,7 +80,7 @@ def test_a_disk_that_holds_no_bodies_limits_none(members, console, settings):
     assert console.get(reverse("admin:nodes")).status_code == 200
 
 
-def test_the_page_costs_the_same_for_more_nodes(members, console, monkeypatch):
+def test_query_count_does_not_grow_with_nodes(members, console, monkeypatch):
     monkeypatch.setattr(cluster, "SNAPSHOT_SECONDS", 60.0)
     url = reverse("admin:nodes")
     console.get(url)
@@ -98,7 +98,7 @@ def test_the_page_costs_the_same_for_more_nodes(members, console, monkeypatch):
     assert counts[0] == counts[1]
 
 
-def test_a_node_leaves_after_its_effects_were_shown_and_is_kept_again(members, console, bucket):
+def test_node_leave_is_previewed_started_and_cancelled(members, console, bucket):
     url = reverse("admin:node-step", args=["node-1", "leave"])
     page = console.get(url).content.decode()
     assert "Let node-1 leave the cluster?" in page
@@ -116,7 +116,7 @@ def test_a_node_leaves_after_its_effects_were_shown_and_is_kept_again(members, c
     assert LeaveRun.objects.get().is_cancelled
 
 
-def test_a_failed_node_is_removed_and_a_living_one_is_not(members, console, put_object, bucket):
+def test_failed_node_can_be_removed_but_live_node_cannot(members, console, put_object, bucket):
     Lane.objects.create(
         destination_kind="member", destination="node-2", peak_bytes_per_second=1000.0
     )
@@ -132,14 +132,14 @@ def test_a_failed_node_is_removed_and_a_living_one_is_not(members, console, put_
     assert console.get(reverse("admin:node-step", args=["node-2", "melt"])).status_code == 404
 
 
-def test_what_a_node_lacks_is_fetched_on_demand(members, console):
+def test_rebuild_step_starts_healing_job(members, console):
     url = reverse("admin:node-step", args=["node-1", "rebuild"])
     assert "are on its disk" in console.get(url).content.decode()
     console.post(url)
     assert HealingJob.objects.get().changed_by == "olga"
 
 
-def test_steps_need_the_right_to_steer(members, client):
+def test_node_steps_require_manage_permission(members, client):
     viewer = get_user_model().objects.create_user("vera", password="x", is_staff=True)
     people.set_role(viewer, Role.VIEWER)
     client.force_login(viewer)
@@ -148,7 +148,7 @@ def test_steps_need_the_right_to_steer(members, client):
     assert client.post(reverse("admin:newcomer", args=["approve"])).status_code == 403
 
 
-def test_a_waiting_node_is_let_in_from_the_page(members, console):
+def test_pending_node_is_admitted_from_the_page(members, console):
     now = clock.utcnow()
     JoinToken.objects.create(
         token_id="a1b2c3d4e5f6",
@@ -168,7 +168,7 @@ def test_a_waiting_node_is_let_in_from_the_page(members, console):
     assert JoinToken.objects.get().state == TokenState.APPROVED
 
 
-def test_every_list_of_the_admin_lies_in_one_section(node):
+def test_every_admin_list_belongs_to_one_section(node):
     for model in admin.site._registry:
         path = reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
         items = [
@@ -179,7 +179,7 @@ def test_every_list_of_the_admin_lies_in_one_section(node):
         assert sum(item.is_current for item in items) == 1, path
 
 
-def test_what_waits_for_a_decision_stands_in_the_left_column(console):
+def test_sidebar_shows_counts_of_pending_decisions(console):
     assert "Held deletes" not in console.get("/admin/").content.decode()
     DeleteHold.objects.create(name="photos", bucket="photos", state="held", held=140)
     AlertStanding.objects.create(rule="disk-full", since=1.0)
@@ -191,7 +191,7 @@ def test_what_waits_for_a_decision_stands_in_the_left_column(console):
     assert "99+" in page
 
 
-def test_the_search_finds_by_name_what_the_reader_may_see(console, bucket, region, put_object):
+def test_search_finds_by_name_only_permitted_items(console, bucket, region, put_object):
     key = "2026/<b>cat</b>.jpg"
     put_object(bucket, key)
     region_writes.save_rule(name="photos-out", bucket="photos", region=region)
@@ -214,7 +214,7 @@ def test_the_search_finds_by_name_what_the_reader_may_see(console, bucket, regio
     assert "Lanes" in console.get(url, {"q": "lanes"}).content.decode()
 
 
-def test_an_empty_list_says_what_would_be_there(console):
+def test_empty_list_shows_explanation(console):
     labels = {model._meta.label_lower for model in admin.site._registry}
     assert labels == set(HINTS)
     url = reverse("admin:replication_comparison_changelist")

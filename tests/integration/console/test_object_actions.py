@@ -41,7 +41,7 @@ def finish():
     return job
 
 
-def test_a_move_overwrites_nothing(api, s3):
+def test_move_overwrites_nothing(api, s3):
     start(api, "move", prefix="a/", to_prefix="b/")
     job = finish()
     assert contents(s3) == {"a": "a", "a/2": "a/2", "ab": "ab", "b/1": "a/1", "b/2": "b/2"}
@@ -49,7 +49,7 @@ def test_a_move_overwrites_nothing(api, s3):
     assert s3.get_object_tagging(Bucket="photos", Key="b/1")["TagSet"][0]["Key"] == "t"
 
 
-def test_a_move_goes_on_after_a_failure_between_copy_and_delete(api, s3, monkeypatch):
+def test_move_resumes_after_failure_between_copy_and_delete(api, s3, monkeypatch):
     def fail(*_):
         raise StorageBusy
 
@@ -61,7 +61,7 @@ def test_a_move_goes_on_after_a_failure_between_copy_and_delete(api, s3, monkeyp
     assert list(contents(s3)) == ["ab", "b/2", "c/a", "c/a/1", "c/a/2"]
 
 
-def test_another_bucket_encrypts_and_keeps_its_quota(api, s3):
+def test_move_applies_encryption_and_quota_of_destination_bucket(api, s3):
     safe = bucket_writes.create_bucket(name="safe")
     bucket_writes.put_bucket_setting(bucket=safe, name="encryption", value="AES256 false")
     api.patch("/api/buckets/safe/", {"quota_objects": 1}, content_type="application/json")
@@ -71,7 +71,7 @@ def test_another_bucket_encrypts_and_keeps_its_quota(api, s3):
     assert s3.head_object(Bucket="safe", Key="1")["ServerSideEncryption"] == "AES256"
 
 
-def test_a_move_ends_when_another_account_has_the_name_of_its_destination(api, s3):
+def test_move_stops_when_another_account_owns_the_destination_name(api, s3):
     safe, before = bucket_writes.create_bucket(name="safe"), contents(s3)
     start(api, "move", prefix="a/", to_prefix="", to_bucket="safe")
     bucket_writes.delete_bucket(bucket=safe)
@@ -80,7 +80,7 @@ def test_a_move_ends_when_another_account_has_the_name_of_its_destination(api, s
     assert contents(s3) == before
 
 
-def test_orders_that_make_no_sense_are_refused(api, s3):
+def test_invalid_job_specs_are_refused(api, s3):
     assert start(api, "move", prefix="a/", to_prefix="a/in/").status_code == 400
     assert start(api, "move", to_prefix="", to_bucket="missing").status_code == 404
     assert start(api, "delete-objects").status_code == 400
@@ -89,7 +89,7 @@ def test_orders_that_make_no_sense_are_refused(api, s3):
     assert not CopyJob.objects.exists()
 
 
-def test_the_admin_renames_an_object_and_a_folder(console, s3):
+def test_admin_renames_an_object_and_a_folder(console, s3):
     page, to = "/admin/buckets/move/?bucket=photos", {"to_bucket": "photos"}
     assert "ab already exists" in console.post(page + "&key=a", {**to, "name": "ab"}).text
     console.post(page + "&key=a", {**to, "name": "a2"})
@@ -98,7 +98,7 @@ def test_the_admin_renames_an_object_and_a_folder(console, s3):
     assert list(contents(s3)) == ["a2", "ab", "b/2", "old/x/1", "old/x/2"]
 
 
-def test_a_large_folder_is_deleted_by_a_job_and_restored(console, s3, monkeypatch):
+def test_large_folder_is_deleted_by_a_job_and_restored(console, s3, monkeypatch):
     monkeypatch.setattr(deleting, "AT_ONCE_MAX", 1)
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
     before, page = contents(s3), "/admin/buckets/delete-objects/?bucket=photos"
@@ -113,7 +113,7 @@ def test_a_large_folder_is_deleted_by_a_job_and_restored(console, s3, monkeypatc
     assert contents(s3) == before
 
 
-def test_a_zip_file_unpacks_into_its_own_folder(api, s3, bucket, put_object):
+def test_zip_file_unpacks_into_its_own_folder(api, s3, bucket, put_object):
     for key in ("a/../../up", "a//root", "a/C:\\x"):
         put_object(bucket, key)
     put_object(bucket, "a/empty/", b"")
@@ -137,7 +137,7 @@ def test_only_media_are_served_for_previews(console, s3):
         assert "<script>1" not in console.get("/admin/buckets/object/?bucket=photos&key=p.png").text
 
 
-def test_a_viewer_gets_no_content_and_moves_nothing(client, s3):
+def test_viewer_gets_no_content_and_moves_nothing(client, s3):
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     assert "Preview" not in client.get("/admin/buckets/object/?bucket=photos&key=a").text
     assert client.get("/api/buckets/photos/object/content/zip/").status_code == 403

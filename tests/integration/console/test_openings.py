@@ -55,7 +55,7 @@ def has_same_accounts():
     return ReplicationRegion.objects.get(name=WEST).has_same_accounts
 
 
-def test_an_opening_applies_only_while_the_bucket_has_the_same_owner(bucket, region):
+def test_opening_applies_only_while_the_bucket_has_the_same_owner(bucket, region):
     open_to_bob(bucket)
     assert not openings.is_open(WEST, "carol", bucket)
     bucket_writes.delete_bucket(bucket=bucket)
@@ -74,7 +74,7 @@ def test_an_opening_applies_only_while_the_bucket_has_the_same_owner(bucket, reg
     assert "now belongs to alice" in selectors.openings()[0].why_not
 
 
-def test_an_opening_ends_with_the_account_of_its_bucket(bucket, region):
+def test_opening_ends_with_the_account_of_its_bucket(bucket, region):
     account = users.create_user(user_id="alice")
     first = bucket_writes.create_bucket(name="files", owner="alice")
     open_to_bob(first)
@@ -88,7 +88,7 @@ def test_an_opening_ends_with_the_account_of_its_bucket(bucket, region):
     assert openings.is_open(WEST, "bob", second)
 
 
-def test_a_removed_region_loses_its_openings_and_refusals(bucket, region):
+def test_removing_region_deletes_its_openings_and_refusals(bucket, region):
     open_to_bob(bucket)
     refuse(account="carol")
 
@@ -100,7 +100,7 @@ def test_a_removed_region_loses_its_openings_and_refusals(bucket, region):
 
 
 @pytest.mark.parametrize("account", ["", "*", "a/b", "a b", "a\x00", "\ud800", "a" * 65])
-def test_a_bucket_is_not_opened_to_an_invalid_account(bucket, region, account):
+def test_bucket_is_not_opened_to_an_invalid_account(bucket, region, account):
     with pytest.raises(ControlError, match="ID of one account"):
         openings.open_bucket(bucket=bucket, region=WEST, account=account, author="")
 
@@ -116,7 +116,7 @@ def test_many_refused_batches_write_few_registers(region, monkeypatch):
     assert [one.count for one in selectors.refused_changes()] == [121]
 
 
-def test_a_refusal_stays_if_batches_are_accepted_and_refused_by_turns(region):
+def test_alternating_accepts_and_refusals_keep_refusal_with_few_writes(region):
     for _ in range(20):
         refuse(count=0)
         refusals.clear(region=WEST, bucket="photos", account="bob")
@@ -125,7 +125,7 @@ def test_a_refusal_stays_if_batches_are_accepted_and_refused_by_turns(region):
     assert len(selectors.refused_changes()) == 1
 
 
-def test_refusals_are_limited_in_number_and_end_after_a_week(region, monkeypatch):
+def test_refusals_are_capped_and_expire_after_a_week(region, monkeypatch):
     for number in range(SLOTS + 2):
         refuse(bucket=f"bucket-{number}\x00", key="\ud800" * 5000)
     assert len(selectors.refused_changes()) == SLOTS
@@ -137,7 +137,7 @@ def test_refusals_are_limited_in_number_and_end_after_a_week(region, monkeypatch
     assert Register.objects.filter(scope="refusal").count() == SLOTS
 
 
-def test_an_accepted_batch_ends_only_not_allowed_and_otherwise_costs_no_query(
+def test_accepted_batch_clears_only_not_allowed_refusal_without_extra_queries(
     region, django_assert_num_queries, monkeypatch
 ):
     monkeypatch.setattr(clock, "monotonic", lambda: 1.0)
@@ -152,9 +152,7 @@ def test_an_accepted_batch_ends_only_not_allowed_and_otherwise_costs_no_query(
         refusals.clear(region=WEST, bucket="photos", account="bob")
 
 
-def test_with_an_older_member_refusals_stay_here_and_accounts_stay_the_same(
-    api, region, monkeypatch
-):
+def test_older_member_keeps_refusals_local_and_blocks_separate_accounts(api, region, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
 
     refuse()
@@ -164,7 +162,7 @@ def test_with_an_older_member_refusals_stay_here_and_accounts_stay_the_same(
     assert "Upgrade node-2 first" in answer.content.decode()
 
 
-def test_an_admin_opens_a_refused_bucket_from_the_overview_and_closes_it(console, bucket, region):
+def test_admin_opens_a_refused_bucket_from_the_overview_and_closes_it(console, bucket, region):
     refuse()
     refuse(bucket="other", cause="settings_stay")
     region_page = reverse("admin:replication_replicationregion_change", args=[region.pk])
@@ -203,7 +201,7 @@ def test_rest_opens_lists_and_closes_a_bucket(api, bucket, region):
     assert api.delete("/api/openings/%00/%00/bob/").status_code in (400, 404)
 
 
-def test_an_operator_dismisses_refusals_but_opens_nothing(client, bucket, region):
+def test_operator_dismisses_refusals_but_opens_nothing(client, bucket, region):
     person = get_user_model().objects.create_user("otto", is_staff=True)
     people.set_role(person, "operator")
     api = Client(headers={"Authorization": f"Token {people.make_token(person)[1]}"})
@@ -239,7 +237,7 @@ def test_saving_a_region_without_same_accounts_keeps_the_setting(api, console, r
     assert has_same_accounts() == is_same
 
 
-def test_the_file_opens_buckets_and_one_without_the_section_closes_none(bucket, region):
+def test_configuration_opens_buckets_and_missing_section_closes_none(bucket, region):
     regions = {WEST: {"endpoints": ["127.0.0.5:9"], "has_same_accounts": False}}
     apply({"regions": regions, "openings": {f"{WEST}/photos": {"accounts": ["bob", "carol"]}}})
     apply({"regions": {WEST: {"endpoints": ["127.0.0.5:9"]}}}, is_pruning=True)

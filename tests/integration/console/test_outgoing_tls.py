@@ -169,7 +169,7 @@ CLIENTS = {
 
 
 @pytest.mark.parametrize("name", CLIENTS)
-def test_a_client_trusts_a_private_authority_only_when_it_is_named(name, files, monkeypatch):
+def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(files.cert, files.key)
 
@@ -200,7 +200,7 @@ def test_a_client_trusts_a_private_authority_only_when_it_is_named(name, files, 
             assert not PYTHON_VALUE.search(failure.message)
 
 
-def test_the_remote_command_trusts_its_ca_file(files):
+def test_remote_command_trusts_its_ca_file(files):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(files.cert, files.key)
     state = {"context": context, "greeting": b"", "trusted": []}
@@ -210,7 +210,7 @@ def test_the_remote_command_trusts_its_ca_file(files):
 
 
 @pytest.mark.parametrize("name", ON_SCREEN)
-def test_a_refused_connection_is_reported_in_a_sentence(name, monkeypatch):
+def test_refused_connection_has_readable_error(name, monkeypatch):
     with socket.socket() as closed, pytest.raises(Rs3gwError) as failure:
         closed.bind(("127.0.0.1", 0))
         ON_SCREEN[name](closed.getsockname()[1], monkeypatch)
@@ -218,7 +218,7 @@ def test_a_refused_connection_is_reported_in_a_sentence(name, monkeypatch):
     assert not PYTHON_VALUE.search(failure.value.message)
 
 
-def test_every_module_that_opens_connections_uses_the_shared_authorities():
+def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
     opens = re.compile(
         r"create_default_context|PROTOCOL_TLS_CLIENT|HTTPSConnection\(|HTTPSHandler\(|urlopen\("
         r"|\bRedis\(|from_url\(|\"broker_url\"|\.client\(\s*\"s3|create_client\(|amqp\.Connection|nats\.aio"
@@ -244,7 +244,7 @@ def test_every_module_that_opens_connections_uses_the_shared_authorities():
     ]
 
 
-def test_options_in_the_url_of_a_broker_stay(monkeypatch):
+def test_broker_url_keeps_its_own_tls_options(monkeypatch):
     monkeypatch.setenv(trust.SETTING, "ours")
     checked = "ssl_cert_reqs=required&ssl_check_hostname=true"
     assert trust.redis_url("redis://a/0") == "redis://a/0"
@@ -254,7 +254,7 @@ def test_options_in_the_url_of_a_broker_stay(monkeypatch):
     )
 
 
-def test_an_unusable_bundle_is_refused_by_name(files, monkeypatch):
+def test_invalid_ca_bundle_error_names_it(files, monkeypatch):
     for path, why in ((files.key, "PEM"), (files.ca.with_name("none"), "cannot be read")):
         monkeypatch.setenv(trust.SETTING, str(path))
         with pytest.raises(SettingError, match=f"RS3GW_CA_BUNDLE.*{why}"):
@@ -272,7 +272,7 @@ class MailServer(socketserver.StreamRequestHandler):
             self.wfile.write(b"550 No such user\r\n" if is_refused else b"250 ok\r\n")
 
 
-def test_a_refused_recipient_shows_on_the_channel_and_others_get_one_mail(settings):
+def test_refused_recipient_shows_on_the_channel_and_others_get_one_mail(settings):
     def shown():
         [state] = selectors.channel_states()
         return state.error

@@ -59,7 +59,7 @@ def live(console):
     return console.get("/admin/?live").json()["fragments"]
 
 
-def test_a_link_is_paused_and_the_message_undoes_it(console, lane):
+def test_link_is_paused_and_message_offers_undo(console, lane):
     named = {"link": "member:node-2"}
     answer = console.post(reverse("admin:link", args=["pause"]), named, **BACK)
     assert answer["Location"] == BACK["HTTP_REFERER"]
@@ -73,9 +73,7 @@ def test_a_link_is_paused_and_the_message_undoes_it(console, lane):
     assert lane.state == "running"
 
 
-def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(
-    console, region, bucket, make_events
-):
+def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, bucket, make_events):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
@@ -96,7 +94,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(
     assert "There is no region" in console.get("/admin/").content.decode()
 
 
-def test_the_limit_of_the_only_rule_is_lifted_too(console, region, bucket, make_events):
+def test_bandwidth_limit_of_sole_rule_can_be_lifted(console, region, bucket, make_events):
     region_writes.save_rule(
         name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
     )
@@ -108,7 +106,7 @@ def test_the_limit_of_the_only_rule_is_lifted_too(console, region, bucket, make_
     assert 'value="rule/out"' in live(console)["verdict"]
 
 
-def test_what_is_refused_for_one_reason_is_sent_again_together(console, make_events, park):
+def test_deliveries_parked_for_same_cause_are_retried_together(console, make_events, park):
     refused = park(make_events(3))
     Delivery.objects.update(cause="config_error")
     other = park(make_events(1, start=2000))[0]
@@ -123,7 +121,7 @@ def test_what_is_refused_for_one_reason_is_sent_again_together(console, make_eve
     assert states == ["retry", "retry", "retry", "parked"]
 
 
-def test_a_worker_that_rests_is_said_first(console, lane, monkeypatch):
+def test_stopped_worker_is_reported_in_headline(console, lane, monkeypatch):
     assert link_history.write_samples(clock.utcnow() - timedelta(minutes=10))
     later = clock.monotonic() + 3600
     monkeypatch.setattr(clock, "monotonic", lambda: 0.0)  # The node has just started.
@@ -150,7 +148,7 @@ def jobs(node):
     return copy, HealingJob.objects.create(kind="scrub", total_bytes=10, started_at=now)
 
 
-def test_all_work_is_in_one_list_and_steered_from_there(console, jobs):
+def test_all_jobs_are_listed_and_controlled_on_one_page(console, jobs):
     page = console.get(reverse("admin:work")).content.decode()
     assert "250 B of 1000 B" in page
     assert "30 s left" in page
@@ -169,7 +167,7 @@ def test_all_work_is_in_one_list_and_steered_from_there(console, jobs):
     assert console.get("/api/work/").json()[-1]["state"] == "cancelled"
 
 
-def test_who_may_only_look_steers_nothing(client, jobs):
+def test_viewer_cannot_control_links_or_jobs(client, jobs):
     viewer = get_user_model().objects.create_user("vera", password="look only 42", is_staff=True)
     client.force_login(viewer)
     page = client.get(reverse("admin:work")).content.decode()
@@ -181,7 +179,7 @@ def test_who_may_only_look_steers_nothing(client, jobs):
     assert client.post(limit, {"limit": "node/"}).status_code == 403
 
 
-def test_the_last_hour_is_told_by_rest(console, lane, make_events):
+def test_rest_returns_link_history_of_last_hour(console, lane, make_events):
     make_events(5, age_seconds=30)
     found = console.get("/api/cluster/history/").json()
     assert (found["links"], found["at"][-1] - found["at"][0]) == ([], 3600)
@@ -197,7 +195,7 @@ def test_the_last_hour_is_told_by_rest(console, lane, make_events):
     assert console.get("/api/cluster/history/?seconds=1").status_code == 400
 
 
-def test_many_links_cost_as_many_queries_as_few(console, region, make_events, park, monkeypatch):
+def test_query_count_does_not_grow_with_links(console, region, make_events, park, monkeypatch):
     """The map becomes a matrix on the way, and the table shows the worst links only."""
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
 
@@ -230,9 +228,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
     assert many <= few <= 60
 
 
-def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
-    console, region, settings, monkeypatch
-):
+def test_overview_shows_links_of_other_nodes_and_regions(console, region, settings, monkeypatch):
     settings.RS3GW_CLUSTER_ENABLED = True
     now = clock.utcnow()
     for name, is_self in (("node-1", True), ("node-2", False)):
@@ -265,7 +261,7 @@ def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
     assert NodeSample.objects.get().waiting >= 7
 
 
-def test_another_region_hears_of_links_that_concern_it(console, region, bucket):
+def test_link_report_to_region_includes_only_its_links(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     process_state.reset()
@@ -275,7 +271,7 @@ def test_another_region_hears_of_links_that_concern_it(console, region, bucket):
     assert topology.links_answer("ap-south-1")["links"] == []
 
 
-def test_a_test_object_goes_to_a_bucket_that_has_a_rule(console, bucket, region):
+def test_probe_object_is_written_to_bucket_with_rule(console, bucket, region):
     url = reverse("admin:test-object")
     assert "Write a test object" in live(console)["steps"]
     bucket_writes.create_bucket(name="backups", owner="root")
@@ -287,14 +283,14 @@ def test_a_test_object_goes_to_a_bucket_that_has_a_rule(console, bucket, region)
     assert "Create one first" in console.post(url, follow=True).content.decode()
 
 
-def test_a_german_browser_gets_the_same_page(console):
+def test_german_browser_gets_the_same_page(console):
     german = console.get("/admin/", HTTP_ACCEPT_LANGUAGE="de")
     assert 'lang="en"' in german.text
     assert "Abmelden" not in german.text and "Log out" in german.text
     assert not re.search(r'[" ]\d+,\d', "".join(re.findall(r"<svg.*?</svg>", german.text, re.S)))
 
 
-def test_a_paused_region_is_shown_as_paused_and_resumed_from_there(console, region):
+def test_paused_region_is_shown_as_paused_and_resumed_from_there(console, region):
     Lane.objects.create(destination_kind="region", destination="eu-west-1", cursor=0)
     steer = reverse("admin:region_steer", args=["eu-west-1", "pause"])
     console.post(steer, {"region": "eu-west-1"})
@@ -308,7 +304,7 @@ def test_a_paused_region_is_shown_as_paused_and_resumed_from_there(console, regi
     assert "paused" not in live(console)["verdict"]
 
 
-def test_the_overview_warns_of_a_full_quota_and_disk_like_other_pages(
+def test_overview_warns_of_a_full_quota_and_disk_like_other_pages(
     console, bucket, put_object, monkeypatch
 ):
     put_object(bucket, "a")
@@ -323,7 +319,7 @@ def test_the_overview_warns_of_a_full_quota_and_disk_like_other_pages(
     assert "rs3gw_disk_used_ratio 0.95" in console.get("/metrics").text
 
 
-def test_the_overview_warns_of_a_certificate_that_ends(console, settings, tmp_path):
+def test_overview_warns_of_expiring_certificate(console, settings, tmp_path):
     settings.RS3GW_TLS_CERT = str(tmp_path / "tls.crt")
     key, name, now = ed25519.Ed25519PrivateKey.generate(), x509.Name([]), clock.utcnow()
     made = x509.CertificateBuilder(name, name, key.public_key(), 1).not_valid_before(now)

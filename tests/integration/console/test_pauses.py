@@ -23,7 +23,7 @@ def pass_hours(monkeypatch, hours):
     tasks.end_pauses()
 
 
-def test_a_pause_is_explained_survives_an_edit_and_ends_by_itself(console, region, monkeypatch):
+def test_pause_shows_reason_survives_edit_and_expires(console, region, monkeypatch):
     page = console.post("/admin/pause/", FORM, follow=True)
     assert page.context["verdict"].tone == "info"
     assert "Paused by olga since" in page.text
@@ -48,7 +48,7 @@ def test_pausing_all_does_not_end_an_earlier_pause(api, region, monkeypatch):
     assert all(row["is_enabled"] for row in api.post("/api/replication/resume").json())
 
 
-def test_a_pause_that_cannot_be_kept_is_refused(console, region, monkeypatch):
+def test_invalid_or_unauthorized_pause_is_refused(console, region, monkeypatch):
     assert "next 90 days" in console.post("/admin/pause/", FORM | {"until": "1 h ago"}).text
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
     assert "older release on node-2" in console.post("/admin/pause/", FORM).text
@@ -59,7 +59,7 @@ def test_a_pause_that_cannot_be_kept_is_refused(console, region, monkeypatch):
 
 
 @pytest.mark.parametrize("judged_max", [1, 1000])
-def test_only_what_a_rule_sends_is_waiting(
+def test_backlog_counts_only_changes_matching_a_rule(
     console, bucket, region, put_object, monkeypatch, judged_max
 ):
     monkeypatch.setattr(rule_backlog, "JUDGED_MAX", judged_max)

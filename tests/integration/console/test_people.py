@@ -54,7 +54,7 @@ def guarded(operator):
     return operator
 
 
-def test_roles_open_the_same_doors_by_program_and_by_page(node):
+def test_roles_have_same_permissions_in_rest_and_admin(node):
     bucket_writes.create_bucket(name="photos", owner="root")
     people = {role: services.make_person(username=role, role=role) for role in Role}
     doors = {"/api/buckets/": {"name": "new"}, "/api/access-keys/": {"name": "new"}}
@@ -83,7 +83,7 @@ def test_roles_open_the_same_doors_by_program_and_by_page(node):
     }
 
 
-def test_a_token_may_do_less_than_its_person_and_ends(operator, monkeypatch):
+def test_token_can_have_weaker_role_and_expires(operator, monkeypatch):
     weak = client_of(operator, role=Role.VIEWER, lifetime_seconds=60)
 
     assert weak.get("/api/rules/").status_code == 200
@@ -95,7 +95,7 @@ def test_a_token_may_do_less_than_its_person_and_ends(operator, monkeypatch):
     assert weak.get("/api/rules/").status_code == 401
 
 
-def test_a_second_factor_is_asked_for_everywhere(guarded):
+def test_second_factor_is_required_for_every_login_method(guarded):
     browser, answer = log_in()
     assert answer.url.startswith("/admin/account/2fa/authenticate/")
     assert browser.get("/admin/").status_code == 302
@@ -111,7 +111,7 @@ def test_a_second_factor_is_asked_for_everywhere(guarded):
     assert Client(headers={"Authorization": f"Basic {basic}"}).get("/api/rules/").status_code == 401
 
 
-def test_a_node_can_ask_for_second_factors(operator, settings):
+def test_node_setting_requires_second_factor(operator, settings):
     settings.RS3GW_SECOND_FACTOR = "admins"
     browser, _ = log_in()
 
@@ -127,7 +127,7 @@ def test_a_node_can_ask_for_second_factors(operator, settings):
     assert Client().post("/api/token/", given).status_code == 403
 
 
-def test_who_guesses_passwords_is_locked_out_for_a_while(operator):
+def test_password_guessing_causes_temporary_lockout(operator):
     for _ in range(5):
         log_in("wrong")
     _, answer = log_in()
@@ -137,7 +137,7 @@ def test_who_guesses_passwords_is_locked_out_for_a_while(operator):
     assert asked_by_program(PASSWORD).status_code == 401
 
 
-def test_right_passwords_are_not_counted_and_wrong_ones_of_programs_are(operator):
+def test_lockout_counts_failed_api_logins_but_not_successful_ones(operator):
     seen = [asked_by_program(PASSWORD).status_code for _ in range(12)]
     assert seen == [200] * 12
     seen = [asked_by_program("wrong").status_code for _ in range(6)]
@@ -171,13 +171,13 @@ def test_people_are_managed_by_rest_and_never_lose_their_last_admin(api, operato
     assert api.delete("/api/people/ben/").status_code == 204
 
 
-def test_a_person_who_is_created_as_blocked_is_blocked(api):
+def test_person_can_be_created_blocked(api):
     blocked = {"username": "ben", "role": "admin", "password": PASSWORD, "is_active": False}
     assert api.post("/api/people/", blocked, "application/json").status_code == 201
     assert not User.objects.get(username="ben").is_active
 
 
-def test_form_data_changes_only_what_it_names(api):
+def test_form_data_changes_only_submitted_fields(api):
     form = "application/x-www-form-urlencoded"
     made = api.post("/api/people/", "username=ben&role=viewer&needs_second_factor=true", form)
     assert made.json()["is_active"]
@@ -197,7 +197,7 @@ def test_people_are_managed_in_the_admin(console, operator):
     assert "last admin" in refused.content.decode()
 
 
-def test_a_lost_password_and_telephone_are_replaced_on_the_node(client, node, capsys):
+def test_lost_password_and_second_factor_are_reset_on_the_node(client, node, capsys):
     user = services.make_person(username="olga", role=Role.ADMIN, password=PASSWORD)
     Authenticator.objects.create(user=user, type=Authenticator.Type.TOTP, data={"secret": "x"})
     call_command("reset_login", "olga")
@@ -208,7 +208,7 @@ def test_a_lost_password_and_telephone_are_replaced_on_the_node(client, node, ca
         call_command("reset_login", "vera")
 
 
-def test_a_second_factor_is_demanded_of_one_person(api, client):
+def test_second_factor_can_be_required_per_person(api, client):
     client.force_login(services.make_person(username="vera", role=Role.VIEWER, password=PASSWORD))
     basic = {"Authorization": f"Basic {base64.b64encode(f'vera:{PASSWORD}'.encode()).decode()}"}
     assert Client(headers=basic).get("/api/buckets/").status_code == 200

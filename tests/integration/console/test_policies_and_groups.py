@@ -57,7 +57,7 @@ def shop(bucket, put_object):
     return users.create_user(user_id="shop", account_id="root")
 
 
-def test_a_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
+def test_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
     s3 = client_of("shop")
     for method, path, body, expected in [
         ("put", "s3-policies/write", {"policy": WRITE}, set()),
@@ -88,7 +88,7 @@ def test_a_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
         ("delete", "s3-groups/staff", None, "first: shop"),
     ],
 )
-def test_a_refused_change_says_why_and_changes_nothing(api, method, path, body, words):
+def test_refused_change_gives_reason_and_changes_nothing(api, method, path, body, words):
     policies.put_group("staff", attached_policies=["read"], members=["shop"])
     before = config.export()
 
@@ -99,7 +99,7 @@ def test_a_refused_change_says_why_and_changes_nothing(api, method, path, body, 
     assert config.export() == before
 
 
-def test_a_form_leaves_omitted_fields_as_they_are(api):
+def test_form_leaves_omitted_fields_as_they_are(api):
     policies.put_group("staff", attached_policies=["read"])
     s3, form = client_of("shop", access_key_id="KEY"), "application/x-www-form-urlencoded"
 
@@ -110,7 +110,7 @@ def test_a_form_leaves_omitted_fields_as_they_are(api):
     assert allowed(s3) == {"read"}
 
 
-def test_a_policy_that_another_node_deleted_denies_everything(shop):
+def test_policy_that_another_node_deleted_denies_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])
     register_writes.delete_register(scope=policies.POLICY_SCOPE, name="read")
@@ -118,7 +118,7 @@ def test_a_policy_that_another_node_deleted_denies_everything(shop):
     assert allowed(client_of("shop")) == set()
 
 
-def test_the_policy_of_a_key_only_narrows_and_survives_rotation(shop):
+def test_policy_of_a_key_only_narrows_and_survives_rotation(shop):
     users.update_user(shop, attached_policies=["read"])
     old, _ = access_keys.create_access_key(policy=READ)
     key, secret = access_keys.rotate_access_key(old, overlap_seconds=0)
@@ -131,14 +131,14 @@ def test_the_policy_of_a_key_only_narrows_and_survives_rotation(shop):
     assert allowed(s3) == {"read", "write"}
 
 
-def test_an_older_node_must_be_upgraded_first(api, monkeypatch):
+def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
 
     for method, path in [("put", "s3-policies/new"), ("post", "access-keys")]:
         assert b"Upgrade node-2" in send(api, method, f"/api/{path}", {"policy": READ}).content
 
 
-def test_an_older_release_finds_no_account_for_a_user_with_named_policies(shop):
+def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
     policies.put_group("staff")
     for change, has_account in [
         (lambda: policies.set_attached("read", shop, is_attached=True), False),
@@ -152,7 +152,7 @@ def test_an_older_release_finds_no_account_for_a_user_with_named_policies(shop):
         assert users.get_user("shop").account_id == "root"
 
 
-def test_an_upgrade_applies_the_limits_that_the_older_release_only_stored(shop):
+def test_upgrade_enforces_limits_that_older_release_only_stored(shop):
     policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
     policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
     users.put_user_policy(shop, "write", WRITE)
@@ -168,7 +168,7 @@ def test_an_upgrade_applies_the_limits_that_the_older_release_only_stored(shop):
     assert allowed(user) == allowed(limited) == {"read"}
 
 
-def test_the_configuration_file_creates_exports_and_prunes_them():
+def test_configuration_creates_exports_and_prunes_policies_and_groups():
     wanted = {
         "policies": {"write": {"policy": json.loads(WRITE)}},
         "groups": {"staff": {"attached_policies": ["write"]}},
@@ -186,7 +186,7 @@ def test_the_configuration_file_creates_exports_and_prunes_them():
     assert config.export()["policies"] == config.export()["groups"] == {}
 
 
-def test_the_admin_manages_them(console, shop):
+def test_admin_manages_policies_and_groups(console, shop):
     console.post(reverse("admin:s3_s3policy_add"), {"name": "write", "document": WRITE})
     group = {"name": "staff", "attached_policies": "write", "members": "shop", "is_enabled": "on"}
     console.post(reverse("admin:s3_s3group_add"), group)
@@ -201,7 +201,7 @@ def test_the_admin_manages_them(console, shop):
     assert allowed(s3) == {"read"}
 
 
-def test_an_operator_sees_them_and_cannot_change_them(client):
+def test_operator_has_read_only_access_to_policies_and_groups(client):
     policies.put_group("staff", attached_policies=["read"], members=["shop"])
     person = get_user_model().objects.create_user("operator", is_staff=True)
     people.set_role(person, Role.OPERATOR)

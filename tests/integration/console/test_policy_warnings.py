@@ -66,7 +66,7 @@ def test_configuration_file_is_refused_with_the_line_and_gets_warnings():
     assert "aws:SourceVpce" in warning
 
 
-def test_stored_policies_stop_no_other_change(stored, api, admin_client):
+def test_stored_invalid_policies_do_not_block_other_changes(stored, api, admin_client):
     exported = config.export()
     exported["users"]["shop"]["display_name"] = "Shop"
     plan = config.plan(exported)

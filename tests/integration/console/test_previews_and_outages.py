@@ -46,7 +46,7 @@ def objects(bucket):
 RULE = {"bucket": "photos", "region": "eu-west-1", "bandwidth_bytes_per_second": 2048}
 
 
-def test_a_rule_is_counted_before_it_is_saved(console, objects, region):
+def test_preview_counts_matching_objects_before_rule_is_saved(console, objects, region):
     wanted = {"prefix": "logs/", "size_min": 100}
     found = ask(console, "/api/rules/preview/", {**RULE, "filter": wanted}).json()
     assert (found["objects"], found["size_bytes"], found["left_out"]) == (1, 5000, 2)
@@ -60,7 +60,7 @@ def test_a_rule_is_counted_before_it_is_saved(console, objects, region):
     assert not type(region).objects.get().bucketreplicationconfig_set.exists()
 
 
-def test_objects_that_a_higher_rule_takes_are_named(console, objects, region):
+def test_preview_names_objects_matched_by_higher_priority_rule(console, objects, region):
     region_writes.save_rule(
         name="first",
         bucket="photos",
@@ -74,20 +74,20 @@ def test_objects_that_a_higher_rule_takes_are_named(console, objects, region):
     assert "first" in found["warnings"][0]
 
 
-def test_a_large_bucket_is_counted_in_part(console, objects, region, monkeypatch):
+def test_preview_of_large_bucket_is_partial(console, objects, region, monkeypatch):
     monkeypatch.setattr(preview, "SECONDS_MAX", -1.0)
     found = ask(console, "/api/rules/preview/", RULE).json()
     assert not found["is_complete"]
     assert found["objects"] == 1
 
 
-def test_a_rule_that_cannot_work_is_refused_by_the_preview_too(console, objects, region):
+def test_preview_refuses_invalid_rule(console, objects, region):
     answer = ask(console, "/api/rules/preview/", {**RULE, "transforms": [{"kind": "no"}]})
     assert answer.status_code == 400
     assert "transform 1" in answer.json()["message"]
 
 
-def test_an_outage_is_answered_for_nodes_and_regions(console, objects, region):
+def test_outage_is_simulated_for_nodes_and_regions(console, objects, region):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     found = ask(console, "/api/outage/", {"nodes": ["node-1"], "regions": ["eu-west-1"]}).json()
@@ -100,7 +100,7 @@ def test_an_outage_is_answered_for_nodes_and_regions(console, objects, region):
     assert "node-1" in unknown.json()["message"]
 
 
-def test_the_commands_say_the_same(objects, region, capsys):
+def test_what_if_command_previews_a_rule(objects, region, capsys):
     call_command("what_if", "photos", "eu-west-1", "--filter", '{"prefix": "logs/"}')
     assert capsys.readouterr().out.startswith("2 objects (4.9 KiB) match, 1 do not")
     call_command("what_if", "photos", "eu-west-1", "--json")
@@ -129,7 +129,7 @@ def other_region_tells(monkeypatch):
     return tell
 
 
-def test_rules_of_both_regions_are_put_together(console, bucket, region, other_region_tells):
+def test_topology_merges_rules_of_both_regions(console, bucket, region, other_region_tells):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     assert console.get("/api/topology/").json()["silent"] == ["eu-west-1"]
     other_region_tells(edges_back(changes_bodies=True))
@@ -138,7 +138,9 @@ def test_rules_of_both_regions_are_put_together(console, bucket, region, other_r
     assert "both directions" in found["warnings"][0]
 
 
-def test_bytes_that_would_come_back_are_not_changed(bucket, region, other_region_tells):
+def test_body_transform_is_refused_for_bidirectional_replication(
+    bucket, region, other_region_tells
+):
     other_region_tells(edges_back())
     steps = ({"kind": "recompress", "encoding": "gzip"},)
     with pytest.raises(ControlError, match="both directions"):
@@ -147,7 +149,7 @@ def test_bytes_that_would_come_back_are_not_changed(bucket, region, other_region
     region_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
 
 
-def test_a_rule_that_misses_its_target_is_said_first(console, objects, region):
+def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
     region_writes.save_rule(name="out", bucket="photos", region=region, rpo_seconds=60)
     ensure_lanes()
     assert rpo_targets.missed() == []
@@ -164,7 +166,7 @@ def test_a_rule_that_misses_its_target_is_said_first(console, objects, region):
     assert rpo_targets.missed() == []
 
 
-def test_the_command_says_what_speaks_against_sync(objects, region, capsys):
+def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region, capsys):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     with pytest.raises(SystemExit):
@@ -174,7 +176,7 @@ def test_the_command_says_what_speaks_against_sync(objects, region, capsys):
     assert "never compared" in said
 
 
-def test_an_edit_that_leaves_copies_behind_asks_with_their_number(console, objects, region):
+def test_edit_that_orphans_replicas_needs_confirmation_with_count(console, objects, region):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     logs = {"filter": {"prefix": "logs/"}}
     found = ask(console, "/api/rules/preview/", {**RULE, **logs, "name": "out"}).json()
@@ -196,7 +198,7 @@ def test_an_edit_that_leaves_copies_behind_asks_with_their_number(console, objec
     assert "Edit the rule" in str(ask(console, "/api/jobs/", again).json())
 
 
-def test_the_form_of_a_rule_asks_the_same(console, objects, region):
+def test_rule_form_confirms_edit_that_orphans_replicas(console, objects, region):
     rule = region_writes.save_rule(name="out", bucket="photos", region=region)
     page = reverse("admin:replication_bucketreplicationconfig_change", args=[rule.pk])
     initial = console.get(page).context["adminform"].form.initial

@@ -36,7 +36,7 @@ def logged_in(role):
 
 
 @pytest.mark.parametrize("role", [Role.VIEWER, Role.OPERATOR])
-def test_nobody_gives_himself_another_role(operator, role):
+def test_users_cannot_change_their_own_role(operator, role):
     browser = logged_in(role)
     me = f"/api/people/the-{role}/"
     assert browser.patch(me, json.dumps({"role": "admin"}), JSON).status_code == 403
@@ -60,7 +60,7 @@ def routes(patterns, prefix=""):
 
 
 @pytest.mark.long
-def test_no_page_or_answer_tells_a_viewer_a_secret(operator, region, bucket, settings):
+def test_no_response_reveals_secret_to_viewer(operator, region, bucket, settings):
     settings.RS3GW_CLUSTER_ENABLED = True
     settings.RS3GW_METRICS_TOKEN = "the-token-of-the-scraper"
     key, secret = access_keys.create_access_key()
@@ -90,7 +90,7 @@ def test_no_page_or_answer_tells_a_viewer_a_secret(operator, region, bucket, set
     assert len(seen & details) >= 3
 
 
-def test_fields_that_are_not_offered_are_not_taken(api, operator, bucket):
+def test_fields_that_are_not_offered_cannot_be_set(api, operator, bucket):
     ben = services.make_person(username="ben", role=Role.VIEWER)
     wish = {"email": "b@x.org", "is_superuser": True, "is_staff": True, "id": operator.pk}
     assert api.patch("/api/people/ben/", json.dumps(wish), JSON).status_code == 400
@@ -101,7 +101,7 @@ def test_fields_that_are_not_offered_are_not_taken(api, operator, bucket):
     assert (bucket.name, bucket.owner) == ("photos", "root")
 
 
-def test_a_login_gives_a_new_session_and_leads_nowhere_else(operator):
+def test_login_rotates_session_and_has_no_open_redirect(operator):
     browser = Client()
     browser.get("/admin/login/")
     browser.cookies[configured.SESSION_COOKIE_NAME] = "chosen-by-somebody-else"
@@ -119,7 +119,7 @@ def test_a_login_gives_a_new_session_and_leads_nowhere_else(operator):
     assert "script-src 'self';" in page["Content-Security-Policy"] + ";"
 
 
-def test_a_login_does_not_tell_who_is_there(operator):
+def test_login_does_not_reveal_which_users_exist(operator):
     services.make_person(username="gone", role=Role.VIEWER, password=PASSWORD)
     services.change_person(services.User.objects.get(username="gone"), is_active=False)
 
@@ -132,7 +132,7 @@ def test_a_login_does_not_tell_who_is_there(operator):
     assert answer_to("olga") == answer_to("nobody") == answer_to("gone")
 
 
-def test_another_address_in_a_header_gives_no_further_guesses(operator):
+def test_spoofed_forwarded_address_does_not_bypass_throttling(operator):
     statuses = [
         Client(headers={"X-Forwarded-For": f"10.0.0.{number}"})
         .post("/api/token/", {"username": f"user-{number}"})
@@ -142,7 +142,7 @@ def test_another_address_in_a_header_gives_no_further_guesses(operator):
     assert statuses[-1] == 429
 
 
-def test_a_proxy_that_is_named_tells_who_guesses(operator, settings):
+def test_throttling_uses_client_address_from_trusted_proxy(operator, settings):
     settings.RS3GW_NAMED_PROXIES = networks("", ["127.0.0.1"])
     # The proxy writes its word behind that of the client.
     for number in range(25):
@@ -164,13 +164,13 @@ def test_a_proxy_that_is_named_tells_who_guesses(operator, settings):
     ],
     ids=["endless", "deep", "no text", "no number", "large"],
 )
-def test_a_body_out_of_bounds_is_refused_before_anybody_is_known(node, body, status):
+def test_oversized_body_is_refused_before_authentication(node, body, status):
     answer = Client().post("/api/token/", body, JSON)
     assert answer.status_code == status
     assert answer.json()["message"]
 
 
-def test_a_setting_of_a_bucket_is_taken_as_json_only(api, bucket):
+def test_bucket_setting_accepts_only_json(api, bucket):
     for path, wish in (("backpressure", {"policy": "none"}), ("delete-guard", {"count": 5})):
         url = f"/api/buckets/photos/{path}/"
         # A form would be stored as lists, which no node reads.
@@ -178,14 +178,14 @@ def test_a_setting_of_a_bucket_is_taken_as_json_only(api, bucket):
         assert api.put(url, json.dumps(wish), JSON).json() == wish
 
 
-def test_a_list_is_given_in_pages_of_a_bounded_size(api, bucket):
+def test_list_page_size_is_bounded(api, bucket):
     bucket_writes.create_bucket(name="others", owner="root")
     assert api.get("/api/jobs/?limit=99999999999999999999").status_code == 200
     assert api.get("/api/jobs/?offset=99999999999999999999").status_code == 200
     assert api.get("/api/buckets/?search=%00").status_code == 400
 
 
-def test_djangos_own_checks_find_nothing_behind_https(settings):
+def test_django_deploy_checks_pass_behind_https(settings):
     settings.SESSION_COOKIE_SECURE = settings.CSRF_COOKIE_SECURE = True
     settings.SECURE_HSTS_SECONDS = 31_536_000
     found = checks.run_checks(tags=["security"], include_deployment_checks=True)

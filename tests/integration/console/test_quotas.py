@@ -46,7 +46,7 @@ def fits(s3, key, size):
     return True
 
 
-def test_a_bucket_takes_no_more_bytes_than_its_quota(api, s3):
+def test_write_over_byte_quota_is_refused(api, s3):
     assert patch(api, "buckets/photos", quota_bytes=1000)["quota_bytes"] == 1000
     assert fits(s3, "a", 600)
     refusal = refusal_of(s3.put_object, Bucket="photos", Key="b", Body=b"x" * 401)
@@ -55,7 +55,7 @@ def test_a_bucket_takes_no_more_bytes_than_its_quota(api, s3):
     assert fits(s3, "b", 400)
 
 
-def test_a_delete_makes_room_within_seconds(api, s3):
+def test_delete_frees_quota_within_seconds(api, s3):
     patch(api, "buckets/photos", quota_bytes=1000)
     assert fits(s3, "a", 1000)
     assert not fits(s3, "b", 1)
@@ -63,7 +63,7 @@ def test_a_delete_makes_room_within_seconds(api, s3):
     wait_until(lambda: fits(s3, "b", 1000), seconds=5, what="there is room again")
 
 
-def test_a_full_bucket_takes_a_new_version_of_what_it_has(api, s3):
+def test_full_bucket_accepts_overwrite_of_existing_key(api, s3):
     patch(api, "buckets/photos", quota_objects=1, quota_bytes=10)
     for _ in range(3):
         assert fits(s3, "a", 10)
@@ -71,7 +71,7 @@ def test_a_full_bucket_takes_a_new_version_of_what_it_has(api, s3):
     assert not fits(s3, "b", 0)
 
 
-def test_older_versions_count_by_their_bytes(api, s3):
+def test_noncurrent_versions_count_toward_byte_quota(api, s3):
     enabled = {"Status": "Enabled"}
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration=enabled)
     patch(api, "buckets/photos", quota_bytes=20)
@@ -80,7 +80,7 @@ def test_older_versions_count_by_their_bytes(api, s3):
     assert not fits(s3, "a", 1)
 
 
-def test_what_was_counted_in_the_background_is_not_counted_twice(api, s3):
+def test_background_usage_scan_does_not_double_count(api, s3):
     assert fits(s3, "a", 300)
     usage.measure(seconds_max=60)
     patch(api, "buckets/photos", quota_bytes=1000)
@@ -91,7 +91,7 @@ def test_what_was_counted_in_the_background_is_not_counted_twice(api, s3):
     assert not fits(s3, "d", 1)
 
 
-def test_copies_forms_and_parts_are_refused_too(api, s3):
+def test_quota_applies_to_copies_form_uploads_and_parts(api, s3):
     assert fits(s3, "a", 600)
     upload = s3.create_multipart_upload(Bucket="photos", Key="m")["UploadId"]
     patch(api, "buckets/photos", quota_bytes=1000)
@@ -105,7 +105,7 @@ def test_copies_forms_and_parts_are_refused_too(api, s3):
         assert refusal_of(call, **arguments)["Code"] == "QuotaExceeded"
 
 
-def test_an_upload_in_parts_is_refused_when_it_is_whole(api, s3):
+def test_completing_multipart_upload_over_quota_is_refused(api, s3):
     upload = s3.create_multipart_upload(Bucket="photos", Key="m")["UploadId"]
     part = {"Bucket": "photos", "Key": "m", "UploadId": upload, "PartNumber": 1}
     tag = s3.upload_part(**part, Body=b"x" * 600)["ETag"]
@@ -138,7 +138,7 @@ def test_parts_count_until_their_upload_is_aborted(api, s3, limited):
     assert fits(s3, "a", 1000)
 
 
-def test_a_completed_upload_counts_once(api, s3):
+def test_completed_upload_counts_once(api, s3):
     patch(api, "buckets/photos", quota_bytes=1000)
     # The second upload replaces the object of the first.
     for _ in range(2):
@@ -150,7 +150,7 @@ def test_a_completed_upload_counts_once(api, s3):
     assert not fits(s3, "b", 1)
 
 
-def test_an_account_has_a_quota_for_all_its_buckets(api, s3):
+def test_account_quota_covers_all_its_buckets(api, s3):
     assert fits(s3, "a", 600)
     changed = patch(api, "s3-users/root", quota_bytes=1000, quota_objects=5)
     assert (changed["quota_bytes"], changed["quota_objects"]) == (1000, 5)
@@ -161,7 +161,7 @@ def test_an_account_has_a_quota_for_all_its_buckets(api, s3):
     s3.put_object(Bucket="more", Key="b", Body=b"x" * 401)
 
 
-def test_a_user_of_an_account_has_no_quota(api, s3):
+def test_quota_cannot_be_set_on_user_of_account(api, s3):
     made = {"user_id": "bob", "account_id": "root"}
     api.post("/api/s3-users/", json.dumps(made), content_type="application/json")
     body = json.dumps({"quota_bytes": 1})
@@ -170,7 +170,7 @@ def test_a_user_of_an_account_has_no_quota(api, s3):
     assert "Give the account root a quota" in refused.content.decode()
 
 
-def test_a_bucket_is_made_with_a_quota(api, s3):
+def test_bucket_is_created_with_quota(api, s3):
     made = {"name": "small", "quota_objects": 2}
     answer = api.post("/api/buckets/", json.dumps(made), content_type="application/json")
     assert answer.json()["quota_objects"] == 2
@@ -178,12 +178,12 @@ def test_a_bucket_is_made_with_a_quota(api, s3):
 
 
 @pytest.mark.parametrize("wrong", [{"quota_bytes": -1}, {"quota_bytes": "much"}, {"quota": 5}])
-def test_a_wrong_quota_is_refused(api, s3, wrong):
+def test_invalid_quota_is_refused(api, s3, wrong):
     answer = api.patch("/api/buckets/photos/", json.dumps(wrong), content_type="application/json")
     assert answer.status_code == 400
 
 
-def test_the_admin_sets_quotas_as_people_write_sizes(console, s3):
+def test_admin_accepts_quota_sizes_with_units(console, s3):
     bucket = Bucket.objects.get(name="photos")
     page = "/admin/buckets/setting/?bucket=photos&name=quota"
     for text, size_bytes in (("1,5 GiB", 3 * 2**29), ("", None)):
@@ -195,7 +195,7 @@ def test_the_admin_sets_quotas_as_people_write_sizes(console, s3):
     assert "quota_size" in answer.context["form"].errors
 
 
-def test_the_admin_sets_the_quota_of_an_account(console, s3):
+def test_admin_sets_the_quota_of_an_account(console, s3):
     user = S3User.objects.get(user_id="root")
     page = f"/admin/s3/s3user/{user.pk}/change/"
     answer = console.post(page, {"display_name": "root", "quota_objects": "7"})
@@ -204,7 +204,7 @@ def test_the_admin_sets_the_quota_of_an_account(console, s3):
     assert user.quota_objects == 7
 
 
-def test_quotas_are_measured_and_lead_to_alerts(api, s3):
+def test_quota_usage_is_measured_and_triggers_alerts(api, s3):
     assert fits(s3, "a", 900)
     usage.measure(seconds_max=60)
     patch(api, "buckets/photos", quota_bytes=1000)
@@ -218,7 +218,7 @@ def test_quotas_are_measured_and_lead_to_alerts(api, s3):
     assert found["quota_used", "The bucket photos"] == 90
 
 
-def test_parts_and_new_versions_are_no_further_objects(api, s3):
+def test_parts_and_new_versions_do_not_count_as_objects(api, s3):
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
     patch(api, "buckets/photos", quota_objects=1)
     upload = s3.create_multipart_upload(Bucket="photos", Key="m")["UploadId"]
@@ -227,7 +227,7 @@ def test_parts_and_new_versions_are_no_further_objects(api, s3):
     assert fits(s3, "a", 1) and fits(s3, "a", 1) and not fits(s3, "b", 1)
 
 
-def test_archives_and_uploads_by_rest_are_refused_too(api, s3):
+def test_quota_applies_to_archives_and_rest_uploads(api, s3):
     patch(api, "buckets/photos", quota_bytes=1000)
     packed, member = io.BytesIO(), tarfile.TarInfo("zeros")
     member.size = 1001
@@ -239,7 +239,7 @@ def test_archives_and_uploads_by_rest_are_refused_too(api, s3):
     assert answer.json()["code"] == "QuotaExceeded"
 
 
-def test_the_configuration_file_has_quotas(api, s3, tmp_path):
+def test_configuration_file_has_quotas(api, s3, tmp_path):
     def apply(text):
         (tmp_path / "c.yaml").write_text(text)
         call_command("config", "apply", str(tmp_path / "c.yaml"), "--yes")
@@ -251,7 +251,7 @@ def test_the_configuration_file_has_quotas(api, s3, tmp_path):
         apply("buckets: {photos: {quota_bytes: -1}}")
 
 
-def test_the_length_that_counts_is_that_of_the_body(api, s3):
+def test_understated_decoded_length_does_not_bypass_quota(api, s3):
     def claim_less(request, **_):
         request.headers["x-amz-decoded-content-length"] = "0"
 

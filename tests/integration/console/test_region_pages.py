@@ -43,7 +43,7 @@ def found(monkeypatch):
     return asked
 
 
-def test_a_region_is_saved_after_its_test_was_seen(console, found):
+def test_region_is_saved_after_connection_test_is_shown(console, found):
     url = reverse("admin:connect")
     assert console.get(url).status_code == 200
     answer = console.post(url, FORM)
@@ -65,7 +65,7 @@ def test_a_region_is_saved_after_its_test_was_seen(console, found):
     assert "The region archive already exists" in taken
 
 
-def test_a_region_is_tried_by_rest(console, found):
+def test_region_connection_is_tested_by_rest(console, found):
     asked = {"name": "archive", "endpoints": ["https://127.0.0.7:9"], "access_key": "AK"}
     url = "/api/regions/try/"
     refused = console.post(url, json.dumps(asked), content_type="application/json")
@@ -85,7 +85,7 @@ def test_all_links_to_a_region_are_paused_on_every_node(console, region):
     assert console.post(f"/api/regions/{region.name}/resume/").json()["is_enabled"]
 
 
-def test_a_region_goes_with_the_rules_that_its_reader_saw(console, region, bucket):
+def test_region_deletion_removes_only_confirmed_rules(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     url = reverse("admin:replication_replicationregion_delete", args=[region.pk])
     assert "deletes 1 rule" in console.get(url).content.decode()
@@ -99,7 +99,7 @@ def test_a_region_goes_with_the_rules_that_its_reader_saw(console, region, bucke
     assert not ReplicationRegion.objects.exists()
 
 
-def test_a_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
+def test_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     CopyJob.objects.update(kind="import", state="running")
     answer = console.post(

@@ -30,7 +30,7 @@ def described(schema, operation):
 
 
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.command)
-def test_a_command_sends_fields_that_are_taken(schema, operation):
+def test_commands_send_only_fields_in_api_schema(schema, operation):
     call = described(schema, operation)
     taken = {parameter["name"]: parameter["schema"] for parameter in call.get("parameters", [])}
     if "requestBody" in call:
@@ -48,7 +48,7 @@ def test_a_command_sends_fields_that_are_taken(schema, operation):
     [operation for operation in OPERATIONS if operation.columns],
     ids=lambda operation: operation.command,
 )
-def test_a_table_shows_fields_that_are_there(schema, operation):
+def test_tables_show_only_fields_in_api_schema(schema, operation):
     answer = described(schema, operation)["responses"]["200"]["content"]["application/json"]
     fields = fields_of(schema, answer["schema"])
     row = fields_of(schema, fields[operation.rows]) if operation.rows in fields else fields

@@ -53,29 +53,29 @@ def contents(s3):
     }
 
 
-def test_what_was_deleted_since_a_moment_comes_back(api, s3, before):
+def test_objects_deleted_after_given_time_are_restored(api, s3, before):
     job = restore(api, since=before.isoformat())
     assert (job.state, job.sent_objects, job.percent) == ("done", 1, 100)
     assert contents(s3) == {"a": "old a", "b": "new b", "c": "new c"}
 
 
-def test_what_was_deleted_before_stays_deleted(api, s3, before):
+def test_objects_deleted_before_given_time_stay_deleted(api, s3, before):
     restore(api, since=clock.utcnow().isoformat())
     assert "a" not in contents(s3)
 
 
-def test_every_object_comes_back_as_it_was(api, s3, before):
+def test_every_object_is_restored_to_its_earlier_state(api, s3, before):
     assert restore(api, as_of=before.isoformat()).sent_objects == 2
     assert contents(s3) == {"a": "old a", "b": "old b", "c": "new c"}
     assert restore(api, as_of=before.isoformat()).sent_objects == 0
 
 
-def test_only_a_folder_is_restored(api, s3, before):
+def test_restore_is_limited_to_given_folder(api, s3, before):
     restore(api, as_of=before.isoformat(), prefix="b")
     assert contents(s3) == {"b": "old b", "c": "new c"}
 
 
-def test_what_cannot_be_restored_is_refused(api, s3):
+def test_invalid_restore_is_refused(api, s3):
     future = (clock.utcnow() + timedelta(days=1)).isoformat()
     assert "a moment in the past" in restore(api, since=future)
     assert "either since or as_of" in restore(api)
@@ -85,7 +85,7 @@ def test_what_cannot_be_restored_is_refused(api, s3):
     assert "keeps no versions" in answer.content.decode()
 
 
-def test_the_admin_starts_the_job(console, s3, before):
+def test_admin_starts_restore_job(console, s3, before):
     listing = console.get("/admin/buckets/browse/?bucket=photos&deleted=1").content.decode()
     assert "Restore many objects" in listing
     page = "/admin/buckets/restore/?bucket=photos"

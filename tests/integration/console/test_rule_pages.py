@@ -49,7 +49,7 @@ def url_of(action, *args):
     return reverse(f"admin:{NAME}_{action}", args=args)
 
 
-def test_the_list_tells_how_rules_fare_and_pauses_them(
+def test_rule_list_shows_status_and_pauses_rules(
     console, rule, put_object, bucket, django_assert_max_num_queries
 ):
     ensure_lanes()
@@ -69,7 +69,7 @@ def test_the_list_tells_how_rules_fare_and_pauses_them(
     assert not BucketReplicationConfig.objects.get(name="out").is_paused
 
 
-def test_a_filter_is_written_in_lines_or_refused_with_the_reason(console, rule):
+def test_filter_lines_are_parsed_or_refused_with_reason(console, rule):
     url = url_of("change", rule.pk)
     assert console.post(url, form_of(rule, **LINES)).status_code == 302
     rule.refresh_from_db()
@@ -83,7 +83,7 @@ def test_a_filter_is_written_in_lines_or_refused_with_the_reason(console, rule):
         assert reason in answer.content.decode()
 
 
-def test_a_rule_is_looked_at_while_it_is_written(console, rule, put_object, bucket):
+def test_rule_is_previewed_while_editing(console, rule, put_object, bucket):
     put_object(bucket, "a/<b>&1")
     put_object(bucket, "b/2")
     asked = form_of(rule, **LINES, **{"try-key": "a/new", "try-tags": "tier=bulk"})
@@ -106,7 +106,7 @@ def test_a_rule_is_looked_at_while_it_is_written(console, rule, put_object, buck
     assert "the key starts with “logs/”" in page
 
 
-def test_an_edit_that_comes_too_late_shows_both_sides(console, rule):
+def test_stale_edit_shows_both_versions(console, rule):
     url = url_of("change", rule.pk)
     seen = console.get(url).context["seen"]
     region_writes.pause_rule(rule, author="vera")
@@ -120,7 +120,7 @@ def test_an_edit_that_comes_too_late_shows_both_sides(console, rule):
     assert BucketReplicationConfig.objects.get().rpo_seconds == 60
 
 
-def test_a_rule_goes_back_to_what_it_was_by_rest_and_in_the_admin(console, rule, region):
+def test_rule_is_reverted_by_rest_and_in_admin(console, rule, region):
     address = "/api/rules/out/"
     mark = console.get(address)["ETag"]
     body = json.dumps({"priority": 7})
@@ -141,7 +141,7 @@ def test_a_rule_goes_back_to_what_it_was_by_rest_and_in_the_admin(console, rule,
     assert RegisterRevision.objects.filter(register__name="out").count() == 4
 
 
-def test_going_back_asks_what_becomes_of_copies(console, rule, region, put_object, bucket):
+def test_reverting_rule_asks_how_to_handle_replicas(console, rule, region, put_object, bucket):
     put_object(bucket, "other/1")
     (first,) = rule_history.rule_revisions(rule)
     region_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
@@ -153,7 +153,7 @@ def test_going_back_asks_what_becomes_of_copies(console, rule, region, put_objec
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "logs/"}
 
 
-def test_the_calls_that_are_shown_make_the_same_rule(console, rule):
+def test_displayed_api_calls_create_the_same_rule(console, rule):
     """What the AWS command line would send is read back as the rule that it came from."""
     tags = {"it's": "<odd>"}
     asked = {"bucket": "photos", "region": "eu-west-1", "name": "new", "priority": 3}

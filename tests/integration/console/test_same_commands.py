@@ -43,12 +43,12 @@ def remote_words(command):
     return options.union(steps, *map(remote_words, steps.values()))
 
 
-def test_the_commands_of_both_places_are_known():
+def test_commands_both_local_and_remote_are_declared():
     assert COMMANDS & set(management_commands()) == ALSO_LOCAL
 
 
 @pytest.mark.parametrize("name", sorted(ALSO_LOCAL))
-def test_both_places_have_the_same_steps_and_options(name):
+def test_local_and_remote_commands_have_same_subcommands_and_options(name):
     local = local_words(local_parser(name)) - local_words(BaseCommand().create_parser("", ""))
     elsewhere = remote_words(remote.commands[name]) - (OPTIONS - {"--json"})
     # `jobs --pause NAME` is `jobs pause NAME` in both places.
@@ -89,7 +89,7 @@ PROMOTE = "/api/failover/promote"
         ("conflicts resolve 1f", "/api/conflicts/1f/keep/", {"write": "newest", "others_to": ""}),
     ],
 )
-def test_a_line_of_the_node_works_with_url(sent, line, path, fields):
+def test_local_command_line_also_works_with_url(sent, line, path, fields):
     name, *words = line.split()
     local_parser(name).parse_args(words)
     assert CliRunner().invoke(remote, [name, *words, *ELSEWHERE]).exit_code == 0
@@ -105,7 +105,7 @@ def test_a_line_of_the_node_works_with_url(sent, line, path, fields):
         ("eu --force=", ""),
     ],
 )
-def test_a_switch_takes_a_value_but_not_an_argument(sent, words, force):
+def test_boolean_flag_takes_value_but_does_not_consume_argument(sent, words, force):
     CliRunner().invoke(remote, ["failover", "promote", *words.split(), *ELSEWHERE])
     assert sent == [(PROMOTE, {"region": "eu", "force": force})]
 
@@ -170,7 +170,7 @@ def test_drills_are_scheduled(run, monkeypatch):
     assert saved == [drills.DrillSchedule(interval_seconds=604_800, rpo_seconds=5, rto_seconds=120)]
 
 
-def test_a_forced_fail_over_asks_at_a_terminal(sent, monkeypatch):
+def test_forced_failover_prompts_at_a_terminal(sent, monkeypatch):
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr(click, "confirm", lambda *_, **__: False)
     words = ["failover", "promote", "eu", *ELSEWHERE, "--force"]
@@ -182,7 +182,7 @@ def test_a_forced_fail_over_asks_at_a_terminal(sent, monkeypatch):
     assert len(sent) == 2
 
 
-def test_a_policy_is_read_from_a_file_or_an_argument(with_url, tmp_path):
+def test_policy_is_read_from_a_file_or_an_argument(with_url, tmp_path):
     policy = json.dumps({"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}})
     file = tmp_path / "policy.json"
     file.write_text(policy, encoding="utf-16")

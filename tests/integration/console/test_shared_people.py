@@ -58,7 +58,7 @@ def logs_in(name, password):
     return authenticate(username=name, password=password)
 
 
-def test_a_person_arrives_whole_and_encrypted(at):
+def test_person_is_replicated_complete_and_encrypted(at):
     vera = make("vera", role="viewer")
     services.demand_second_factor(vera, is_needed=True)
     TOTP.activate(vera, "JBSWY3DPEHPK3PXP")
@@ -71,7 +71,7 @@ def test_a_person_arrives_whole_and_encrypted(at):
     assert vera.password not in str(events().get().payload)
 
 
-def test_nodes_keep_their_own_admin_until_somebody_chooses(at):
+def test_nodes_keep_local_admin_until_conflict_is_resolved(at):
     make()
     at("b", hears=False)
     _, token = services.make_token(make(password="second"))
@@ -85,7 +85,7 @@ def test_nodes_keep_their_own_admin_until_somebody_chooses(at):
     assert logs_in("admin", "first").person.shared_name and services.token_for(token)
 
 
-def test_a_namesake_gains_no_rights_and_removes_nobody(at):
+def test_person_with_same_name_gains_no_rights_and_removes_no_user(at):
     make("sam")
     for name in "bc":
         at(name, hears=False)
@@ -101,7 +101,7 @@ def test_a_namesake_gains_no_rights_and_removes_nobody(at):
 @pytest.mark.parametrize(
     "end", [User.delete, lambda user: services.change_person(user, is_active=False)]
 )
-def test_a_later_password_does_not_undo_a_block_or_removal(at, end):
+def test_later_password_change_does_not_undo_block_or_removal(at, end):
     make("vera", role="viewer")
     at("b")
     end(User.objects.get())
@@ -112,7 +112,7 @@ def test_a_later_password_does_not_undo_a_block_or_removal(at, end):
         assert not User.objects.filter(is_active=True).exists()
 
 
-def test_a_name_is_changed_and_given_to_somebody_else(at):
+def test_renamed_username_can_be_reused(at):
     _, token = services.make_token(make("sam"))
     at("b")
     User.objects.update(username="samuel")
@@ -123,7 +123,7 @@ def test_a_name_is_changed_and_given_to_somebody_else(at):
     assert services.token_for(token) is None
 
 
-def test_first_admins_of_the_same_settings_are_one_person(at, settings):
+def test_initial_admins_with_same_settings_are_merged(at, settings):
     settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD = "admin", "first"
     first_start.prepare()
     at("a")
@@ -138,7 +138,7 @@ def test_first_admins_of_the_same_settings_are_one_person(at, settings):
     assert not User.objects.exists(), "a restart elsewhere does not bring the first admin back"
 
 
-def test_a_person_who_is_created_blocked_reaches_all_nodes(at):
+def test_person_created_blocked_is_replicated_to_all_nodes(at):
     services.change_person(make("vera", role="viewer"), is_active=False)
     at("b")
     assert not logs_in("vera", "first")
@@ -147,7 +147,7 @@ def test_a_person_who_is_created_blocked_reaches_all_nodes(at):
     assert services.role_of(logs_in("vera", "first")) == "viewer"
 
 
-def test_sharing_waits_for_the_last_older_node(at, monkeypatch):
+def test_sharing_waits_until_all_nodes_are_upgraded(at, monkeypatch):
     older = ["b"]
     monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
     make()

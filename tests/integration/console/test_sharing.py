@@ -25,7 +25,7 @@ def asked(region, monkeypatch):
     return told
 
 
-def test_what_is_shared_is_chosen_on_the_page_and_by_rest(console, api, region, bucket, asked):
+def test_shared_sections_are_selected_on_page_and_by_rest(console, api, region, bucket, asked):
     page = reverse("admin:replication_replicationregion_change", args=[region.pk])
     form = {"endpoints": "127.0.0.5:9", "priority": 1, "is_enabled": "on"}
     lonely = console.post(page, {**form, "shares": ["rules"]})

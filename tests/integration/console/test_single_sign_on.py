@@ -47,7 +47,7 @@ def come_in(subject):
     return browser, browser.get(back.headers["Location"], follow=True)
 
 
-def test_a_known_group_lets_people_in_with_its_role(signed_on):
+def test_known_group_logs_in_with_its_role(signed_on):
     browser, _ = come_in("1")
 
     assert browser.get("/admin/").status_code == 200
@@ -60,7 +60,7 @@ def test_a_known_group_lets_people_in_with_its_role(signed_on):
     assert role_of(ada) == Role.OPERATOR
 
 
-def test_an_unknown_group_lets_nobody_in(signed_on):
+def test_unknown_group_is_denied_login(signed_on):
     browser, answer = come_in("2")
 
     assert "none of your groups has a role on this node" in answer.content.decode()
@@ -68,7 +68,7 @@ def test_an_unknown_group_lets_nobody_in(signed_on):
     assert not User.objects.filter(username="eve").exists()
 
 
-def test_a_service_that_does_not_answer_is_told_of_on_the_login_page(signed_on, settings):
+def test_unreachable_provider_is_reported_on_login_page(signed_on, settings):
     settings.SOCIALACCOUNT_PROVIDERS = single_sign_on(
         issuer="http://127.0.0.1:9", client_id="rs3gw", secret="s", name="Example"
     )

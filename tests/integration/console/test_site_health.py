@@ -14,7 +14,7 @@ from rs3gw.storage.models import Bucket
 from tests.answers import peers_answer
 
 
-def test_a_check_needs_no_login_and_gives_no_reasons(client, api, bucket):
+def test_health_check_needs_no_login_and_reveals_no_details(client, api, bucket):
     def check(path):
         answer = client.get(f"/healthz/{path}")
         return answer.status_code, answer.text
@@ -31,7 +31,7 @@ def test_a_check_needs_no_login_and_gives_no_reasons(client, api, bucket):
     assert client.get("/api/cluster/bucket-health").status_code in (401, 403)
 
 
-def test_a_rule_that_changes_bytes_cannot_read_through(bucket, region):
+def test_rule_with_body_transform_cannot_read_through(bucket, region):
     steps = ({"kind": "recompress", "encoding": "zstd"},)
     with pytest.raises(ControlError, match="read-through"):
         region_writes.save_rule(
@@ -39,7 +39,7 @@ def test_a_rule_that_changes_bytes_cannot_read_through(bucket, region):
         )
 
 
-def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypatch):
+def test_link_report_updates_read_through_sources(bucket, region, monkeypatch):
     region_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
     report = topology.links_answer("eu-west-1")
     peers_answer(monkeypatch, LINKS.path, lambda _: report)
@@ -50,9 +50,7 @@ def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypat
     assert allowed_buckets.sources_of("photos", "root") == ()
 
 
-def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(
-    bucket, region, monkeypatch
-):
+def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region, monkeypatch):
     def found_in(source):
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
         event = entries.entry_event(entry, source, origin_region="eu-west-1")

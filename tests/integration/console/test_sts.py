@@ -89,7 +89,7 @@ def test_roles_and_session_policies_only_narrow(sts):
 
 
 @pytest.mark.parametrize("bucket_policy", ["", policy("s3:*", Principal={"AWS": "root"})])
-def test_a_session_policy_binds_the_owner_of_the_bucket(bucket, bucket_policy):
+def test_session_policy_also_limits_bucket_owner(bucket, bucket_policy):
     handlers.of("policy").write(bucket, bucket_policy, author="")
     key, secret = access_keys.create_access_key()
     sts = client_with(key.access_key_id, secret, service="sts")
@@ -103,7 +103,7 @@ def test_a_session_policy_binds_the_owner_of_the_bucket(bucket, bucket_policy):
     assert deleted["Errors"][0]["Code"] == "AccessDenied"
 
 
-def test_a_session_follows_changes_of_its_key_and_groups(sts, key):
+def test_session_follows_changes_of_its_key_and_groups(sts, key):
     s3 = using(sts.assume_role(**ROLE))
     access_keys.limit_access_key(key, READ)
     assert allowed(s3) == {"read"}
@@ -111,7 +111,7 @@ def test_a_session_follows_changes_of_its_key_and_groups(sts, key):
     assert allowed(s3) == set()
 
 
-def test_a_chained_session_keeps_the_limits_and_the_end_of_the_first(sts):
+def test_chained_session_inherits_limits_and_expiry(sts):
     first = sts.assume_role(**ROLE, Policy=READ, DurationSeconds=900)
     second = using(first, "sts").assume_role(**ROLE, Policy=EVERYTHING)
 
@@ -121,7 +121,7 @@ def test_a_chained_session_keeps_the_limits_and_the_end_of_the_first(sts):
     assert allowed(using(second)) == set()
 
 
-def test_the_caller_is_named(sts):
+def test_get_caller_identity_returns_user_or_assumed_role(sts):
     named = using(sts.assume_role(**ROLE), "sts").get_caller_identity()
 
     assert sts.get_caller_identity()["Arn"] == f"{ARN}user/shop"
@@ -129,7 +129,7 @@ def test_the_caller_is_named(sts):
     assert (named["UserId"], named["Account"]) == ("shop:report", "root")
 
 
-def test_a_session_expires_and_leaves_the_list(sts, monkeypatch):
+def test_session_expires_and_leaves_the_list(sts, monkeypatch):
     answer = sts.assume_role(**ROLE, DurationSeconds=900)
     assert reading(using(answer)) == "ok"
     later = clock.now_ms() + 900_000
@@ -143,7 +143,7 @@ def test_a_session_expires_and_leaves_the_list(sts, monkeypatch):
 
 
 @pytest.mark.parametrize("path", ["access-keys/SHOP", "s3-users/shop", "s3-users/root"])
-def test_disabling_ends_sessions_for_good(sts, api, path):
+def test_disabling_revokes_sessions_permanently(sts, api, path):
     s3 = using(sts.assume_role(**ROLE))
     send(api, "patch", "/api/s3-users/root", {"display_name": "Renamed"})
     assert reading(s3) == "ok"
@@ -154,7 +154,7 @@ def test_disabling_ends_sessions_for_good(sts, api, path):
     assert reading(using(sts.assume_role(**ROLE))) == "ok"
 
 
-def test_a_session_ends_with_its_key(sts, key):
+def test_session_ends_with_its_key(sts, key):
     s3 = using(sts.assume_role(**ROLE))
     access_keys.end_access_key(key, clock.utcnow())
     assert reading(s3) == "AccessDenied"
@@ -164,7 +164,7 @@ def test_a_session_ends_with_its_key(sts, key):
     assert reading(s3) == "AccessDenied"
 
 
-def test_an_administrator_lists_and_ends_sessions(sts, api, console):
+def test_administrator_lists_and_ends_sessions(sts, api, console):
     answers = [sts.assume_role(**ROLE) for _ in range(2)]
     key_id, page = answers[0]["Credentials"]["AccessKeyId"], reverse("admin:access-sessions")
     assert key_id in console.get(page).content.decode()
@@ -183,7 +183,7 @@ def test_an_administrator_lists_and_ends_sessions(sts, api, console):
     assert reading(using(sts.assume_role(**ROLE))) == "ok"
 
 
-def test_an_operator_cannot_end_sessions(client):
+def test_operator_cannot_end_sessions(client):
     person = get_user_model().objects.create_user("operator", is_staff=True)
     people.set_role(person, Role.OPERATOR)
     client.force_login(person)
@@ -192,7 +192,7 @@ def test_an_operator_cannot_end_sessions(client):
         assert client.post(url, {"user": "shop"}).status_code == 403
 
 
-def test_credentials_work_only_together_and_in_their_region(sts, settings):
+def test_credentials_work_only_as_a_set_and_in_their_region(sts, settings):
     answer, other = sts.assume_role(**ROLE), sts.assume_role(**ROLE)["Credentials"]
 
     assert reading(using(answer, SessionToken=None)) == "InvalidAccessKeyId"
@@ -204,7 +204,7 @@ def test_credentials_work_only_together_and_in_their_region(sts, settings):
     assert outcome(using(answer, "sts").get_caller_identity) == "InvalidClientTokenId"
 
 
-def test_bad_requests_get_the_codes_of_aws(sts):
+def test_bad_requests_return_aws_error_codes(sts):
     users.create_user(user_id="other")
     denial = policy("sts:AssumeRole", f"{ARN}role/write", "Deny")
     users.put_user_policy(users.get_user("shop"), "no-role", denial)
@@ -232,7 +232,7 @@ def test_bad_requests_get_the_codes_of_aws(sts):
     assert not S3Session.objects.exists()
 
 
-def test_the_signature_covers_the_parameters(sts):
+def test_signature_covers_the_parameters(sts):
     def prolong(request, **_):
         request.body = request.body.replace("=900", "=999")
 
@@ -241,7 +241,7 @@ def test_the_signature_covers_the_parameters(sts):
     assert outcome(sts.assume_role, **ROLE, DurationSeconds=900) == "SignatureDoesNotMatch"
 
 
-def test_an_older_node_must_be_upgraded_first(sts, monkeypatch):
+def test_sts_requires_all_nodes_upgraded(sts, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
 
     assert outcome(sts.assume_role, **ROLE) == "ServiceUnavailable"
@@ -284,7 +284,7 @@ def exchange(sts):
     return lambda token: sts.assume_role_with_web_identity(**ROLE, WebIdentityToken=token)
 
 
-def test_claims_name_policies_and_groups(issuer, exchange, settings):
+def test_token_claims_select_policies_and_groups(issuer, exchange, settings):
     settings.RS3GW_STS_AUDIENCES = ["cli"]
     policies.put_policy("home", policy("s3:*", "arn:aws:s3:::photos/${jwt:email}"))
     for claims, expected in [
@@ -299,7 +299,7 @@ def test_claims_name_policies_and_groups(issuer, exchange, settings):
         assert allowed(using(exchange(issuer.token(**claims)))) == expected, claims
 
 
-def test_tokens_that_prove_nothing_are_refused(issuer, exchange):
+def test_invalid_identity_tokens_are_refused(issuer, exchange):
     for token in [
         "no token",
         "W1tb" * 5000 + ".e30.e30",
@@ -325,7 +325,7 @@ def for_group(effect, action, value, operator="ForAnyValue:StringLike", **more):
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
-def test_many_groups_work_and_policies_see_those_that_they_name(issuer, exchange, bucket):
+def test_token_with_many_groups_keeps_those_named_in_policies(issuer, exchange, bucket):
     token = issuer.token(groups=[*MANY, "writers", "interns"], policy="read,team")
     before = using(exchange(token))
     assert allowed(before) == {"read"}
@@ -340,7 +340,7 @@ def test_many_groups_work_and_policies_see_those_that_they_name(issuer, exchange
     assert allowed(using(exchange(token))) == {"write"}
 
 
-def test_groups_that_were_left_out_open_nothing(issuer, exchange, sts):
+def test_groups_omitted_from_session_grant_no_access(issuer, exchange, sts):
     token = issuer.token(groups=[*MANY, "interns"], policy="read,only")
     only_numbers = [f"{digit}*" for digit in range(10)]
     only = for_group("Allow", "s3:PutObject", only_numbers, "ForAllValues:StringLike")
@@ -356,7 +356,7 @@ def test_groups_that_were_left_out_open_nothing(issuer, exchange, sts):
     assert outcome(exchange, token=token) == "PackedPolicyTooLarge"
 
 
-def test_a_rotated_key_works_at_once_and_unknown_keys_cause_few_reads(issuer, exchange, capsys):
+def test_rotated_signing_key_works_and_unknown_keys_cause_few_fetches(issuer, exchange, capsys):
     for key_id in ("first", "second", "second"):
         issuer.publish(key_id)
         assert outcome(exchange, token=issuer.token()) == "ok"
@@ -370,14 +370,14 @@ def test_a_rotated_key_works_at_once_and_unknown_keys_cause_few_reads(issuer, ex
     assert 3 <= reads <= 6 + (time.monotonic() - started) / 10
 
 
-def test_a_web_page_may_ask():
+def test_cors_preflight_is_allowed():
     headers = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "POST"}
     answer = endpoint(RequestFactory().options("/", headers=headers))
 
     assert (answer.status_code, answer["Access-Control-Allow-Origin"]) == (200, "*")
 
 
-def test_new_keys_are_fetched_and_known_ones_outlast_an_outage(issuer, exchange, monkeypatch):
+def test_new_signing_keys_are_fetched_and_cached_ones_survive_outage(issuer, exchange, monkeypatch):
     monkeypatch.setattr(provider, "RETRY_SECONDS", 0)
     exchange(old := issuer.token())
     issuer.publish("second")
@@ -391,7 +391,7 @@ def test_new_keys_are_fetched_and_known_ones_outlast_an_outage(issuer, exchange,
     assert outcome(exchange, token=issuer.token()) == "IDPCommunicationError"
 
 
-def test_sessions_of_web_identities_end(issuer, exchange, settings):
+def test_web_identity_sessions_can_be_revoked(issuer, exchange, settings):
     first, second = (using(exchange(issuer.token(sub=subject))) for subject in "12")
     sessions.end(user="oidc:1")
     assert (reading(first), reading(second)) == ("AccessDenied", "ok")
@@ -401,7 +401,7 @@ def test_sessions_of_web_identities_end(issuer, exchange, settings):
     assert outcome(exchange, token=issuer.token()) == "InvalidIdentityToken"
 
 
-def test_a_new_cluster_secret_ends_only_web_sessions(sts, issuer, exchange, settings, monkeypatch):
+def test_new_cluster_secret_ends_only_web_sessions(sts, issuer, exchange, settings, monkeypatch):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SECRET = True, "o" * 40
     current = [settings.RS3GW_CLUSTER_SECRET]
     monkeypatch.setattr(conf.keys, "signing", lambda: current[0])

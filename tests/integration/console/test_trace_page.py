@@ -25,7 +25,7 @@ def traced(bucket, region, put_object, monkeypatch):
     return trace_url("photos", KEY)
 
 
-def test_the_page_says_why_and_offers_a_copy(console, traced):
+def test_trace_page_explains_missing_replica_and_offers_copy(console, traced):
     assert b"Enter a bucket and a key" in console.get("/admin/trace/").content
     page = console.get(traced).content.decode()
     assert "Not in eu-west-1, because the rule excludes it: the rule is off" in page
@@ -38,7 +38,7 @@ def test_the_page_says_why_and_offers_a_copy(console, traced):
     assert b"Retrying the link" in console.post("/admin/trace/act/", form, follow=True).content
 
 
-def test_what_cannot_be_traced_is_said(console, bucket):
+def test_untraceable_key_shows_error(console, bucket):
     for address, said in (
         ("bucket=none&key=a", "does not exist"),
         ("bucket=photos&key=a%00", "The address contains a NUL character"),
@@ -49,7 +49,7 @@ def test_what_cannot_be_traced_is_said(console, bucket):
     assert console.post("/admin/trace/act/", {"retry": "x"}).status_code == 302
 
 
-def test_who_may_only_look_is_offered_nothing(client, traced, make_events, park):
+def test_viewer_is_offered_no_actions(client, traced, make_events, park):
     viewer = get_user_model().objects.create_user("viewer", password="v", is_staff=True)
     client.force_login(viewer)
     [row] = park(make_events(1))
@@ -68,7 +68,7 @@ def test_who_may_only_look_is_offered_nothing(client, traced, make_events, park)
     assert row.state == "retry"
 
 
-def test_changes_are_found_by_the_id_of_their_request(console, make_events):
+def test_changes_are_found_by_request_id(console, make_events):
     make_events(2)
     request_id = request_ids.begin().request_id
     row = ReplicationEventRecord.objects.order_by("-pk").first()
@@ -90,7 +90,7 @@ def queries_of(client, url):
     return len(captured), answer.content.decode()
 
 
-def test_events_cost_the_same_however_many_there_are(console, make_events, park, monkeypatch):
+def test_query_count_does_not_grow_with_events(console, make_events, park, monkeypatch):
     addresses = (
         "/admin/events/",
         "/admin/events/?log=1&bucket=photos&kind=put_object",

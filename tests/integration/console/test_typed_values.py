@@ -54,7 +54,7 @@ def inputs_of(schema):
                     yield method, path, name, field, place
 
 
-def test_the_description_allows_text_for_every_number_with_a_unit(schema):
+def test_api_schema_allows_text_for_every_number_with_a_unit(schema):
     numbers = {
         name for *_, name, f, _ in inputs_of(schema) if f.get("type") in ("integer", "number")
     }
@@ -65,7 +65,7 @@ def test_the_description_allows_text_for_every_number_with_a_unit(schema):
     assert [choice["type"] for choice in choices] == ["integer", "string"]
 
 
-def test_every_field_of_a_request_reaches_the_reader(api, bucket, schema):
+def test_every_request_field_uses_the_shared_parser(api, bucket, schema):
     ReplicationRegion.objects.create(name="photos", endpoints=["127.0.0.1:9"])
     missed, tried = set(), set()
     for method, path, name, _, place in inputs_of(schema):
@@ -83,7 +83,7 @@ def test_every_field_of_a_request_reaches_the_reader(api, bucket, schema):
     assert len(tried) > 50
 
 
-def test_rest_stores_and_answers_numbers(api, bucket):
+def test_rest_stores_and_returns_numbers(api, bucket):
     def put(path, body, method="put"):
         url = f"/api/buckets/photos/{path}"
         return getattr(api, method)(url, body, content_type="application/json").json()
@@ -112,7 +112,7 @@ def test_rest_stores_and_answers_numbers(api, bucket):
     assert listed == [1, 0]
 
 
-def test_a_mistake_in_json_is_named_by_line_and_column(api, bucket):
+def test_json_error_reports_line_and_column(api, bucket):
     wrong, reason = '{\n  "Id": "a",\n}', "line 2, column 12: remove this trailing comma"
     answers = [
         api.post("/api/buckets/", wrong, content_type="application/json"),
@@ -123,7 +123,7 @@ def test_a_mistake_in_json_is_named_by_line_and_column(api, bucket):
 
 
 @pytest.mark.parametrize("kind", services.KINDS, ids=lambda kind: kind.section)
-def test_every_field_of_the_configuration_takes_text(kind):
+def test_every_configuration_field_accepts_text(kind):
     for name, default in kind.defaults.items():
         if isinstance(default, bool):
             cases = [("True", True), ("TRUE", True), ("yes", True), ("off", False), (0, False)]
@@ -165,7 +165,7 @@ NUMBERS = {
 }
 
 
-def test_a_plan_sees_no_difference_between_text_and_its_number(node):
+def test_plan_sees_no_difference_between_text_and_its_number(node):
     plain = re.sub("|".join(NUMBERS), lambda found: str(NUMBERS[found[0]]), TYPED)
     assert services.plan_file(TYPED).changes == services.plan_file(plain).changes
     services.apply(services.plan_file(TYPED), secret_of={}.get, author="olga")
@@ -196,13 +196,13 @@ def test_a_plan_sees_no_difference_between_text_and_its_number(node):
         ("users:\n  bob: \x01", "line 2, column 8: "),
     ],
 )
-def test_a_mistake_in_the_configuration_is_named_by_line_and_column(node, text, start):
+def test_configuration_error_reports_line_and_column(node, text, start):
     with pytest.raises(BadConfiguration) as refused:
         services.plan_file(text)
     assert refused.value.message.startswith(start)
 
 
-def test_a_configuration_is_read_as_editors_save_it(node, tmp_path, capsys):
+def test_configuration_accepts_encodings_that_editors_save(node, tmp_path, capsys):
     file = tmp_path / "region.yaml"
     text = "users:\r\n  bob: {display_name: Björn}\r\n"
     file.write_bytes(text.encode("utf-16"))
@@ -221,7 +221,7 @@ def options_of(parser):
                 yield from options_of(step)
 
 
-def test_every_numeric_option_of_a_command_uses_the_reader():
+def test_every_numeric_command_option_uses_the_shared_parser():
     bare, with_unit = set(), {}
     for name in management_commands():
         parser = load_command_class(get_commands()[name], name).create_parser("rs3gw", name)
@@ -236,7 +236,7 @@ def test_every_numeric_option_of_a_command_uses_the_reader():
     assert {"minutes": 10_080, "expires_hours": 168, "days": 7}.items() <= with_unit.items()
 
 
-def test_every_setting_with_a_unit_is_read_by_its_reader():
+def test_every_setting_with_a_unit_uses_its_parser():
     readers = {
         typed_fields.BYTES: {"size"},
         typed_fields.RATE: {"size"},
@@ -248,7 +248,7 @@ def test_every_setting_with_a_unit_is_read_by_its_reader():
     assert [one.name for one, unit in found if one.kind not in readers[unit]] == []
 
 
-def test_the_examples_in_the_manual_are_equal_or_refused():
+def test_examples_in_the_manual_are_equal_or_refused():
     page = (Path(__file__).parents[3] / "docs" / "values.md").read_text(encoding="utf-8")
     fields = {
         "size": ("bytes", int),

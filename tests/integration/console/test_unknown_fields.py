@@ -12,7 +12,7 @@ def send(api, method, path, body):
     return getattr(api, method)(path, json.dumps(body), content_type="application/json")
 
 
-def test_every_operation_names_the_field_that_it_does_not_know(api):
+def test_every_operation_refuses_unknown_field_by_name(api):
     paths = api.get("/api/schema/?format=json").json()["paths"]
     answers = {
         (method, path): send(api, method, re.sub(r"\{\w+\}", "1", path) + "?key=a", {WRONG: 1})
@@ -33,7 +33,7 @@ def test_every_operation_names_the_field_that_it_does_not_know(api):
     assert all("{" in path for _, path in missing)
 
 
-def test_the_field_that_was_meant_is_told(api):
+def test_unknown_field_error_suggests_closest_match(api):
     answer = send(api, "post", "/api/s3-users/", {"id": "alice"})
     [problem] = answer.json()["fields"]["id"]
     assert answer.status_code == 400
@@ -41,7 +41,7 @@ def test_the_field_that_was_meant_is_told(api):
     assert [user["user_id"] for user in api.get("/api/s3-users/").json()["results"]] == ["root"]
 
 
-def test_a_form_is_asked_the_same(api):
+def test_unknown_field_in_form_data_is_refused(api):
     answer = api.post("/api/s3-users/", {"id": "alice"})
     assert "user_id" in answer.json()["fields"]["id"][0]
 
@@ -62,7 +62,7 @@ def test_a_form_is_asked_the_same(api):
         ("put", "/api/alerts/Rs3gwDiskFull/"),
     ],
 )
-def test_what_was_read_can_be_sent_back(api, method, path):
+def test_response_body_is_accepted_as_request_body(api, method, path):
     region = {"name": "eu", "endpoints": ["http://eu:9001"], "pairing_key": "k" * 32}
     rule = {"name": "photos-to-eu", "bucket": "photos", "region": "eu"}
     for place, body in (

@@ -89,11 +89,11 @@ def test_growth_follows_a_bucket_until_it_is_deleted(api, s3, bucket, put_object
 
 
 @pytest.mark.parametrize("query", ["by=node", "since=soon", "since=2026-02-01&until=2026-01-01"])
-def test_a_wrong_question_is_refused(api, query):
+def test_invalid_usage_query_returns_400(api, query):
     assert api.get(f"/api/usage/?{query}").status_code == 400
 
 
-def test_the_page_orders_by_what_is_shown(console, s3):
+def test_usage_page_sorts_by_selected_metric(console, s3):
     assert "No usage in this period" in console.get("/admin/usage/?days=x&show=y").text
     s3.put_object(Bucket="photos", Key="a", Body=b"x")
     spool.count("videos", "", 0, 2048)
@@ -144,7 +144,7 @@ def test_logs_never_reach_another_account(api, s3):
             log_into(s3, target)
 
 
-def test_counts_of_other_nodes_are_taken_once_and_never_lowered(api, s3, monkeypatch):
+def test_peer_counts_are_merged_once_and_never_decrease(api, s3, monkeypatch):
     spool.count("photos", "root", 0, 0)
     work()
     own = UsageDay.objects.filter(requests=1).values().get()
