@@ -60,7 +60,7 @@ def alarmed(busy_node):
     return busy_node
 
 
-def test_alerts_are_read_in_light_and_dark_wide_and_narrow(alarmed, open_page):
+def test_alerts_page_renders_in_both_themes_and_widths(alarmed, open_page):
     pages = {
         "alerts": "/admin/alerts/",
         "alert-rule": "/admin/alerts/rule/?rule=Rs3gwReplicationLate",
@@ -79,7 +79,7 @@ def test_alerts_are_read_in_light_and_dark_wide_and_narrow(alarmed, open_page):
         assert overflow(page) <= 0, path
 
 
-def test_a_rule_says_what_it_would_have_done_while_it_is_edited(alarmed, open_page):
+def test_alert_rule_preview_updates_while_editing(alarmed, open_page):
     page = open_page("/admin/alerts/")
     page.locator(".rules a", has_text="Changes arrive late").click()
     page.locator("#preview .times", has_text="4 times").wait_for()
@@ -93,7 +93,7 @@ def test_a_rule_says_what_it_would_have_done_while_it_is_edited(alarmed, open_pa
     assert selectors.rule_of("Rs3gwReplicationLate").threshold == 120
 
 
-def test_an_alert_is_muted_at_once_and_that_is_undone(alarmed, open_page):
+def test_alert_is_muted_and_mute_is_undone(alarmed, open_page):
     page = open_page("/admin/alerts/")
     page.locator(".firing li", has_text="93 % full").get_by_role("button").click()
     page.locator("#toasts li", has_text="Muted").hover()  # It stays while the pointer is on it.
@@ -103,7 +103,7 @@ def test_an_alert_is_muted_at_once_and_that_is_undone(alarmed, open_page):
     assert not selectors.rule_of("Rs3gwDiskFull").muted_until
 
 
-def test_a_node_in_good_health_says_so(node, open_page):
+def test_healthy_node_shows_no_alerts(node, open_page):
     page = open_page("/admin/alerts/")
     assert page.locator(".verdict", has_text="No alerts are firing").is_visible()
     shoot(page, "alerts-quiet")

@@ -127,7 +127,7 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
     assert b"".join(bodies.open_body(entry)) == b"other"
 
 
-def test_a_page_from_a_bucket_cannot_act_in_the_admin(photos, open_page):
+def test_html_from_bucket_cannot_act_in_admin(photos, open_page):
     reads = "<p id=found></p><script>fetch('/api/buckets/').then(a=>a.text()).catch(e=>'refused')"
     put(
         photos,
@@ -233,7 +233,7 @@ PAGES = {
 }
 
 
-def test_the_pages_are_for_everybody(lived_in, open_page):
+def test_bucket_pages_are_accessible_and_responsive(lived_in, open_page):
     page = open_page(is_judged=True)
     found = {}
     for name, path in PAGES.items():
@@ -262,7 +262,7 @@ def test_link_to_a_setting_opens_its_tab(photos, open_page):
     expect(page.locator("#versioning")).to_be_visible()
 
 
-def test_what_was_deleted_is_found_and_brought_back(lived_in, open_page):
+def test_deleted_object_is_found_and_restored(lived_in, open_page):
     page = open_page()
     browse(page, prefix="2026/")
     assert page.locator("a.entry", has_text="gone.txt").count() == 0
@@ -276,7 +276,7 @@ def test_what_was_deleted_is_found_and_brought_back(lived_in, open_page):
     assert "2026/gone.txt" in keys_of(lived_in)
 
 
-def test_a_program_gets_a_user_and_a_key_that_is_replaced(photos, open_page):
+def test_user_and_key_are_created_and_key_is_rotated(photos, open_page):
     page = open_page("/admin/access/")
     page.get_by_role("link", name="New user with a key").click()
     page.fill("#id_display_name", "Nightly <b>backup</b>")
@@ -297,7 +297,7 @@ def test_a_program_gets_a_user_and_a_key_that_is_replaced(photos, open_page):
     assert "Ends in 7 days" in row.inner_text()
 
 
-def test_a_job_is_paused_resumed_and_cancelled_on_its_page(lived_in, open_page):
+def test_job_is_paused_resumed_and_cancelled_on_its_page(lived_in, open_page):
     page = open_page()
     browse(page)
     page.get_by_role("link", name="Empty a folder").click()
@@ -306,7 +306,7 @@ def test_a_job_is_paused_resumed_and_cancelled_on_its_page(lived_in, open_page):
         page.locator(".job .chip", has_text=state).wait_for()
 
 
-def test_uploads_over_the_quota_say_so_and_can_be_tried_again(photos, open_page):
+def test_upload_over_quota_shows_error_and_can_be_retried(photos, open_page):
     bucket_writes.save_quota(bucket=photos, quota=Quota(size_bytes=1))
     page = open_page(width=390)
     browse(page)

@@ -130,7 +130,7 @@ def test_files_are_uploaded_previewed_renamed_downloaded_deleted_and_restored(pa
     assert s3.get_object(Bucket="files", Key="Büro/letter.txt")["Body"].read().startswith(b"Gr")
 
 
-def test_a_key_lists_buckets_and_reads_only_one(page, s3, world):
+def test_key_lists_buckets_and_reads_only_one(page, s3, world):
     for name in ("readable", "closed"):
         s3.create_bucket(Bucket=name)
     page.goto("/admin/access/")
@@ -186,7 +186,7 @@ def test_versioning_lifecycle_lock_quota_and_policy_are_set(page, s3):
         s3.put_object(Bucket="records", Key="b", Body=b"x")
 
 
-def test_a_large_bucket_is_emptied_and_deleted(page, s3):
+def test_large_bucket_is_emptied_and_deleted(page, s3):
     open_bucket(page, s3, "scratch")
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda n: s3.put_object(Bucket="scratch", Key=f"{n}"), range(600)))

@@ -46,7 +46,7 @@ def conflicts(node):
     return bucket
 
 
-def test_two_writes_are_compared(conflicts, open_page):
+def test_conflicting_writes_are_compared(conflicts, open_page):
     page = open_page("/admin/storage/conflictrecord/")
     shoot(page, "conflicts")
     page.get_by_role("link", name="important/q3/figures.txt").click()
@@ -61,7 +61,7 @@ def test_two_writes_are_compared(conflicts, open_page):
     assert overflow(page) <= 0
 
 
-def test_a_decision_is_made_for_several_and_undone(conflicts, open_page):
+def test_bulk_conflict_resolution_is_applied_and_undone(conflicts, open_page):
     page = open_page("/admin/storage/conflictrecord/")
     page.get_by_role("link", name="important/q3/figures.txt").click()
     page.get_by_role("radio", name="us-east-1").check()

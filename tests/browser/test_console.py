@@ -90,7 +90,7 @@ def overflow(page):
     return page.evaluate("document.documentElement.scrollWidth - window.innerWidth")
 
 
-def test_all_pages_fit_a_telephone_and_open_without_a_complaint(busy_node, open_page):
+def test_all_pages_fit_phone_width_without_browser_errors(busy_node, open_page):
     page = open_page(width=390, height=844, scheme="dark")
     for path in PAGES:
         page.goto(path)
@@ -99,7 +99,7 @@ def test_all_pages_fit_a_telephone_and_open_without_a_complaint(busy_node, open_
         assert overflow(page) <= 0, path
 
 
-def test_all_pages_can_be_used_by_everybody(busy_node, open_page):
+def test_all_pages_pass_accessibility_checks(busy_node, open_page):
     page = open_page(is_judged=True)
     found = {}
     for path in PAGES:
@@ -112,7 +112,7 @@ def test_all_pages_can_be_used_by_everybody(busy_node, open_page):
     assert found == {}
 
 
-def test_the_login_page_stands_alone(node, open_page):
+def test_login_page_has_no_navigation(node, open_page):
     page = open_page("/admin/", log_in=False)
 
     assert page.locator("#id_username").is_visible()
@@ -120,7 +120,7 @@ def test_the_login_page_stands_alone(node, open_page):
     shoot(page, "login")
 
 
-def test_the_theme_can_be_forced(node, open_page):
+def test_theme_can_be_forced(node, open_page):
     page = open_page()
     seen = {page.evaluate("getComputedStyle(document.body).backgroundColor")}
     for _ in range(3):
@@ -130,7 +130,7 @@ def test_the_theme_can_be_forced(node, open_page):
     assert len(seen) == 2
 
 
-def test_the_sections_are_a_drawer_on_a_telephone(node, open_page):
+def test_navigation_is_drawer_on_phone(node, open_page):
     page = open_page(width=390, height=844)
     assert not page.locator("#sections").is_visible()
     page.click(".nav-open")
@@ -142,7 +142,7 @@ def test_the_sections_are_a_drawer_on_a_telephone(node, open_page):
     expect(page.locator("#sections")).to_be_hidden()
 
 
-def test_a_bucket_is_made_by_hand(node, open_page):
+def test_bucket_is_created_through_form(node, open_page):
     page = open_page()
     page.locator(".steps a", has_text="New bucket").click()
     page.fill("#id_name", "Not A Name")
@@ -155,7 +155,7 @@ def test_a_bucket_is_made_by_hand(node, open_page):
     assert Bucket.objects.filter(name="photos").exists()
 
 
-def test_a_region_is_made_by_hand_and_shows_its_key(node, open_page):
+def test_region_is_created_through_form_and_shows_its_key(node, open_page):
     page = open_page("/admin/replication/replicationregion/add/")
     page.fill("#id_name", "eu-west-1")
     page.fill("#id_endpoints", "127.0.0.5:9")
@@ -167,7 +167,7 @@ def test_a_region_is_made_by_hand_and_shows_its_key(node, open_page):
     assert ReplicationRegion.objects.filter(name="eu-west-1").exists()
 
 
-def test_the_description_of_the_api_is_readable(node, open_page):
+def test_api_documentation_page_renders(node, open_page):
     page = open_page("/api/docs/")
     page.locator(".opblock").first.wait_for()
     shoot(page, "api-docs")

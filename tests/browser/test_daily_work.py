@@ -126,7 +126,7 @@ def me(visit, world):
     return visit(world.nodes[0])
 
 
-def test_a_rule_is_made_although_the_session_ends(me, world):
+def test_rule_is_created_despite_session_expiry(me, world):
     me.open("Rules", "(Add|New) .*rule")
     assert me.field("Bucket").input_value() == ""
     me.fill(
@@ -145,7 +145,7 @@ def test_a_rule_is_made_although_the_session_ends(me, world):
     assert (rule["filter"], rule["rpo_seconds"]) == ({"prefix": "eu/"}, 5400)
 
 
-def test_a_change_of_the_rule_is_found_and_undone(me, world):
+def test_rule_change_is_found_and_reverted(me, world):
     world.api(world.nodes[0], "PATCH", "/api/rules/to-eu/", {"bandwidth_bytes_per_second": 2**20})
     me.open("Audit log")
     me.sees("Created rule “to-eu”", "audit")
@@ -156,7 +156,7 @@ def test_a_change_of_the_rule_is_found_and_undone(me, world):
     assert not world.api(world.nodes[0], "GET", "/api/rules/to-eu/")["bandwidth_bytes_per_second"]
 
 
-def test_less_bandwidth_in_office_hours(me, world):
+def test_bandwidth_is_limited_during_office_hours(me, world):
     me.open("Bandwidth", "(Add|New) .*limit")
     me.fill({"Limits at certain hours": "Sat 1.500 MB/s"})
     me.sees("Write 1500 or 1.5")
@@ -188,7 +188,7 @@ def test_mail_is_set_up_and_tested(me, smtp):
     me.sees("on every node")
 
 
-def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
+def test_paused_replication_resumes_automatically(me, visit, world, smtp):
     first, second, west = world.nodes
     me.press("Pause all replication")
     me.fill({"Until": "03/04/2027 06:00", "Reason": "New router"})
@@ -216,7 +216,7 @@ def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
     wait_until(lambda: world.api(first, "GET", path)["is_enabled"], SECONDS, "it ends everywhere")
 
 
-def test_a_conflict_is_settled_and_that_is_undone(me, world):
+def test_conflict_is_resolved_and_resolution_is_undone(me, world):
     east, _, west = world.nodes
     world.api(
         west, "POST", "/api/rules/", {"name": "home", "bucket": "photos", "region": "us-east-1"}
@@ -234,7 +234,7 @@ def test_a_conflict_is_settled_and_that_is_undone(me, world):
     me.sees("The version of eu-west-1 (decision undone)", "conflict")
 
 
-def test_a_secret_is_typed_once(me, world):
+def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
     me.open("Regions", "Connect a region")
     me.page.get_by_role("radio", name="S3 endpoint").press("Space")
     me.fill({"Name": "Not A Name", "Endpoints": world.nodes[2]["s3_url"], "Access key": "WRONG"})
@@ -250,7 +250,7 @@ def test_a_secret_is_typed_once(me, world):
     assert world.report["secret_key"] not in me.page.content()
 
 
-def test_a_colleague_needs_a_second_factor_on_every_node(me, visit, world):
+def test_colleague_needs_a_second_factor_on_every_node(me, visit, world):
     first, second, _ = world.nodes
     me.open("People", "(Add|New) .*")
     me.fill({"Username": "vera", "Password": PASSWORD, "Password confirmation": PASSWORD})
@@ -302,18 +302,18 @@ def join_by_the_screen(me, visit, world):
         new.stop()
 
 
-def test_a_node_is_added(me, visit, world):
+def test_node_is_added(me, visit, world):
     join_by_the_screen(me, visit, world)
 
 
-def test_its_disk_is_replaced(me, visit, world):
+def test_node_disk_is_replaced(me, visit, world):
     me.sees("newcomer has not answered")
     me.open("Nodes", "Replace a disk, back up, upgrade")
     me.sees("Give it an empty data directory", "maintenance")
     join_by_the_screen(me, visit, world)
 
 
-def test_it_is_lost_for_good(me):
+def test_permanently_lost_node_is_removed(me):
     me.open("Nodes", "Remove", "Remove newcomer")
     me.sees("Removed newcomer")
     me.page.goto("/admin/")

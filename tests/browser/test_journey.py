@@ -91,7 +91,7 @@ def steer(world, node, action):
         world.api(node, "POST", f"/api/lanes/{lane['id']}/{action}/")
 
 
-def test_a_first_day(world, admin):
+def test_first_day_walkthrough_with_two_regions(world, admin):
     here, west = world.nodes[0], world.in_region("eu-west-1")[0]
     s3, there = world.s3(here), world.s3(west)
 
@@ -157,7 +157,7 @@ def test_a_first_day(world, admin):
         )
 
 
-def test_a_node_is_drained_and_leaves(chromium, world):
+def test_node_is_drained_and_leaves(chromium, world):
     stays, _, leaves = world.in_region("us-east-1")
     with logged_in(chromium, world, leaves) as page:
         page.goto("/admin/nodes/")

@@ -39,7 +39,7 @@ def fleet(busy_node, monkeypatch):
     cluster.forget()
 
 
-def test_a_node_is_drained_after_its_effects_were_read(fleet, open_page):
+def test_node_is_drained_after_effects_are_shown(fleet, open_page):
     page = open_page("/admin/nodes/")
     shoot(page, "nodes")
     page.locator("#node-1").get_by_role("link", name="Drain").click()
@@ -53,7 +53,7 @@ def test_a_node_is_drained_after_its_effects_were_read(fleet, open_page):
     assert overflow(page) <= 0
 
 
-def test_a_node_is_let_in_without_leaving_the_page(fleet, open_page):
+def test_node_is_admitted_without_leaving_page(fleet, open_page):
     page = open_page("/admin/nodes/")
     page.get_by_role("button", name="Approve").click()
     page.locator("#toasts li", has_text="The node is approved").wait_for()
@@ -61,7 +61,7 @@ def test_a_node_is_let_in_without_leaving_the_page(fleet, open_page):
     assert JoinToken.objects.get().state == "approved"
 
 
-def test_the_search_is_walked_through_by_keyboard(fleet, open_page):
+def test_search_is_navigable_by_keyboard(fleet, open_page):
     page = open_page()
     page.keyboard.press("Control+k")
     page.keyboard.type("photos")
@@ -81,7 +81,7 @@ def test_the_search_is_walked_through_by_keyboard(fleet, open_page):
     assert page.evaluate("document.activeElement.id") == "searchbar"
 
 
-def test_the_search_is_a_page_too(fleet, open_page):
+def test_search_also_works_as_full_page(fleet, open_page):
     page = open_page("/admin/search/", width=390, height=844)
     page.fill("#text", "photos/2026/<b>")
     page.keyboard.press("Enter")

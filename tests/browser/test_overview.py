@@ -79,7 +79,7 @@ def past(busy_node):
     NodeSample.objects.bulk_create(whole)
 
 
-def test_a_busy_overview_says_what_is_wrong_and_draws_the_last_hour(work, past, open_page):
+def test_busy_overview_shows_problems_and_last_hour_chart(work, past, open_page):
     page = open_page(height=1000)
     assert "node-3 has not answered since" in page.locator("#verdict").inner_text()
     assert page.locator("svg.chart path").count() == 3
@@ -94,14 +94,14 @@ def test_a_busy_overview_says_what_is_wrong_and_draws_the_last_hour(work, past, 
     assert overflow(page) <= 0
 
 
-def test_a_new_node_shows_the_first_steps(node, open_page):
+def test_new_node_shows_the_first_steps(node, open_page):
     page = open_page()
     assert page.locator(".steps li").count() >= 4
     assert not page.locator("[data-fragment=lag]").is_visible()
     shoot(page, "overview-empty")
 
 
-def test_a_link_is_paused_and_that_is_undone_without_leaving_the_page(busy_node, open_page):
+def test_link_is_paused_and_resumed_without_leaving_page(busy_node, open_page):
     page = open_page()
     row = page.locator("[data-fragment=links] tr", has_text="node-2")
     row.get_by_role("button", name="Pause").click()
@@ -115,7 +115,7 @@ def test_a_link_is_paused_and_that_is_undone_without_leaving_the_page(busy_node,
     assert Lane.objects.get(destination="node-2").state == "running"
 
 
-def test_the_overview_follows_what_happens_unless_it_is_frozen(busy_node, open_page):
+def test_overview_refreshes_unless_frozen(busy_node, open_page):
     page = open_page()
     refused = page.locator(".needs li", has_text="2 changes wait")
     refused.wait_for()
@@ -127,7 +127,7 @@ def test_the_overview_follows_what_happens_unless_it_is_frozen(busy_node, open_p
     refused.wait_for(state="detached")
 
 
-def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(busy_node, open_page):
+def test_saturated_bandwidth_limit_is_lifted_from_headline(busy_node, open_page):
     Delivery.objects.all().delete()
     Lane.objects.filter(destination="node-3").delete()
     Node.objects.filter(node_id="node-3").delete()
@@ -148,7 +148,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(busy_node, op
     assert BandwidthLimit.objects.get().lifted_until is None
 
 
-def test_running_work_is_paused_and_cancelled(work, open_page):
+def test_running_job_is_paused_and_cancelled(work, open_page):
     page = open_page("/admin/work/")
     row = page.locator("tr", has_text="Copy again what a lost node had")
     shoot(page, "work")
@@ -196,7 +196,7 @@ def world(busy_node):
         link_reports.save("region", name, links, (2, 3) if name == "eu-west-1" else (12, 12))
 
 
-def test_the_map_shows_the_links_of_all_regions(world, open_page):
+def test_map_shows_the_links_of_all_regions(world, open_page):
     page = open_page(width=1440)
     assert page.locator("svg.map.wide .route").count() == 7
     assert page.locator("svg.map.wide .place").count() == 4
@@ -206,7 +206,7 @@ def test_the_map_shows_the_links_of_all_regions(world, open_page):
     shoot(page, "map-390")
 
 
-def test_many_regions_become_a_matrix(world, open_page):
+def test_many_regions_are_shown_as_matrix(world, open_page):
     names = [f"edge-{number:02}" for number in range(30)]
     ReplicationRegion.objects.bulk_create(
         ReplicationRegion(name=name, endpoints=["127.0.0.1:9"]) for name in names
@@ -222,7 +222,7 @@ def test_many_regions_become_a_matrix(world, open_page):
     assert overflow(page) <= 0
 
 
-def test_the_pages_are_accessible(world, work, past, open_page):
+def test_overview_and_work_pages_are_accessible(world, work, past, open_page):
     page = open_page(is_judged=True)
     page.locator("svg.chart").wait_for()
     page.locator("[data-fragment=links]").get_by_role("button", name="Pause").first.click()

@@ -20,7 +20,7 @@ def code_of(secret):
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_second_factor_is_set_up_and_asked_for(node, open_page, scheme):
+def test_second_factor_is_set_up_and_required_at_login(node, open_page, scheme):
     page = open_page(width=390 if scheme == "dark" else 1280, scheme=scheme)
     page.goto("/admin/account/2fa/")
     shoot(page, f"account-{scheme}")

@@ -53,7 +53,7 @@ def form_of(rule):
     return f"/admin/replication/bucketreplicationconfig/{rule.pk}/change/"
 
 
-def test_a_rule_is_written_with_its_preview_beside_it(rule, open_page):
+def test_rule_is_edited_with_live_preview(rule, open_page):
     page = open_page(form_of(rule))
     said = page.locator("#rule-preview .said")
     said.filter(has_text="the tag tier is “premium”").wait_for()
@@ -88,7 +88,7 @@ def test_a_rule_is_written_with_its_preview_beside_it(rule, open_page):
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "tmp/"}
 
 
-def test_two_people_who_edit_a_rule_see_both_sides(rule, open_page):
+def test_concurrent_rule_edit_shows_both_versions(rule, open_page):
     page = open_page(form_of(rule))
     region_writes.pause_rule(rule, author="vera")
     page.fill("#id_rpo_seconds", "900")
@@ -110,7 +110,7 @@ def test_two_people_who_edit_a_rule_see_both_sides(rule, open_page):
     assert BucketReplicationConfig.objects.get().rpo_seconds == 0
 
 
-def test_the_form_of_a_rule_fits_a_telephone(rule, open_page):
+def test_rule_form_fits_phone_width(rule, open_page):
     page = open_page(form_of(rule), width=390, height=844)
     page.locator("#rule-samples li").first.wait_for()
     shoot(page, "rule-narrow")

@@ -28,7 +28,7 @@ def provider(settings):
     server.stop()
 
 
-def test_the_button_leads_to_the_service_and_back_into_the_admin(node, provider, open_page):
+def test_sso_button_redirects_to_provider_and_back_to_admin(node, provider, open_page):
     page = open_page("/admin/login/", log_in=False)
     # The provider's page asks for a style sheet of somebody else's.
     page.route(re.compile("^https:"), lambda route: route.fulfill(content_type="text/css", body=""))

@@ -37,7 +37,7 @@ def traced(busy_node):
     return busy_node
 
 
-def test_a_key_is_traced_from_the_form(traced, open_page):
+def test_key_is_traced_from_the_form(traced, open_page):
     page = open_page("/admin/trace/")
     shoot(page, "trace-empty")
     page.fill("input[name=bucket]", "photos")
@@ -50,7 +50,7 @@ def test_a_key_is_traced_from_the_form(traced, open_page):
     assert overflow(page) <= 0
 
 
-def test_a_hostile_key_is_only_text(traced, open_page):
+def test_malicious_key_is_rendered_as_text(traced, open_page):
     page = open_page("/admin/events/", width=390, height=844)
     page.goto("/admin/events/?log=1")
     page.locator("table a", has_text="onerror").first.click()
@@ -59,7 +59,7 @@ def test_a_hostile_key_is_only_text(traced, open_page):
     assert overflow(page) <= 0
 
 
-def test_an_object_is_copied_once(traced, open_page):
+def test_copy_button_starts_copy_job_for_object(traced, open_page):
     page = open_page("/admin/trace/")
     page.goto("/admin/trace/?bucket=photos&key=a%2F1.jpg")
     page.get_by_role("button", name="Copy").first.click()
@@ -84,7 +84,7 @@ def test_failures_are_shown_by_cause(busy_node, open_page):
         assert overflow(page) <= 0
 
 
-def test_a_group_is_given_up_with_a_reason(busy_node, open_page):
+def test_failure_group_is_skipped_with_reason(busy_node, open_page):
     page = open_page("/admin/events/")
     page.get_by_role("link", name="Show them").first.click()
     page.get_by_role("button", name="Give up all 2").click()
@@ -95,7 +95,7 @@ def test_a_group_is_given_up_with_a_reason(busy_node, open_page):
     assert set(Delivery.objects.values_list("reason", flat=True)) == {"olga: copied by hand"}
 
 
-def test_the_pages_are_accessible(traced, open_page):
+def test_trace_pages_are_accessible(traced, open_page):
     Delivery.objects.update(cause="config_error")
     page = open_page("/admin/trace/")
     found = violations_in_both_schemes(page)

@@ -41,7 +41,7 @@ def test_make_test_leaves_out_marked_tests(marker):
     assert not any(runs(lane, file, [marker]) for lane in lanes.TEST for file in FILES)
 
 
-def test_an_unmarked_test_cannot_use_a_program_in_make_test(monkeypatch):
+def test_unmarked_test_cannot_use_a_program_in_make_test(monkeypatch):
     monkeypatch.setenv(programs.FORBIDDEN, "1")
     with pytest.raises(AssertionError, match="needs"):
         programs.program("sh")

@@ -29,12 +29,12 @@ def decide(statement, action):
         {"Action": "s3:*", "NotResource": BY_LDAP},
     ],
 )
-def test_an_unknown_part_removes_an_allow_and_widens_a_deny(statement):
+def test_unknown_part_removes_an_allow_and_widens_a_deny(statement):
     assert decide(statement | {"Effect": "Allow"}, "s3:DeleteObject") == ("none", True)
     assert decide(statement | {"Effect": "Deny"}, "s3:DeleteObject") == ("deny", True)
 
 
-def test_an_excepted_action_is_excepted_for_versions_too():
+def test_not_action_also_excludes_version_action():
     statement = {"Effect": "Allow", "NotAction": "s3:GetObject", "Resource": "*"}
     assert decide(statement, "s3:GetObjectVersion") == ("none", False)
     assert decide(statement, "s3:PutObject") == ("allow", False)
@@ -43,17 +43,17 @@ def test_an_excepted_action_is_excepted_for_versions_too():
 @pytest.mark.parametrize(
     "action", ["PutBucketAcl", "PutBucketLogging", "PutReplicationConfiguration"]
 )
-def test_a_star_does_not_grow_to_features_that_the_user_did_not_have(action):
+def test_wildcard_does_not_grant_actions_that_minio_lacked(action):
     assert decide(ALL | {"Effect": "Allow"}, f"s3:{action}")[0] == "none"
 
 
 @pytest.mark.parametrize("statement", [7, {}, ALL | {"Effect": "Allow", "Unless": 1}])
-def test_an_unknown_format_is_refused(statement):
+def test_unknown_format_is_refused(statement):
     with pytest.raises(S3Error, match="unknown format"):
         decide(statement, "s3:GetObject")
 
 
-def test_a_bucket_policy_with_a_star_can_be_saved():
+def test_bucket_policy_with_wildcard_can_be_saved():
     by_prefix = {"Condition": {"StringLike": {"s3:prefix": "secret/*"}}}
     statements = [
         {"Effect": effect, "Principal": "*", "Action": "s3:*", "Resource": resources} | more
@@ -67,6 +67,6 @@ def test_a_bucket_policy_with_a_star_can_be_saved():
     assert [one["Effect"] for one in json.loads(text)["Statement"]].count("Deny") == 2
 
 
-def test_a_deny_of_an_action_that_only_minio_has_is_dropped():
+def test_deny_of_an_action_that_only_minio_has_is_dropped():
     statement = ALL | {"Effect": "Deny", "Action": ["s3:ForceDeleteBucket", "s3:PutObject"]}
     assert decide(statement, "s3:PutObject") == ("deny", False)

@@ -71,7 +71,7 @@ def restore(data, key=KEY, *, is_replacing=True):
     return backup.restore(io.BytesIO(data), key, is_replacing=is_replacing)
 
 
-def test_a_restored_node_has_all_it_had_and_writes_under_a_new_id(node):
+def test_restored_node_has_all_data_and_new_writer_id(node):
     data = made()
     assert backup.verify(io.BytesIO(data), KEY).totals.bodies == 1
     put("later", b"x")
@@ -99,7 +99,7 @@ def test_a_restored_node_has_all_it_had_and_writes_under_a_new_id(node):
     assert Node.objects.get(is_self=True).actor != identity.load().actor
 
 
-def test_a_backup_without_bodies_knows_everything_but_the_objects(node):
+def test_backup_without_bodies_restores_everything_except_objects(node):
     restore(made(has_bodies=False))
     assert Bucket.objects.get().versioning == "Enabled"
     assert Register.objects.exists() and not ObjectVersion.objects.exists()
@@ -141,7 +141,7 @@ def test_permissions_sessions_history_and_targets_survive(node, has_bodies):
     assert config.plan(exported, is_pruning=True).changes == ()
 
 
-def test_what_is_wrong_with_a_backup_leaves_the_node_as_it_is(node, tmp_path, settings):
+def test_invalid_backup_leaves_node_unchanged(node, tmp_path, settings):
     data = made()
     half = len(data) // 2
     for text in (data[:half] + bytes([data[half] ^ 1]) + data[half + 1 :], data + b"x"):
@@ -169,7 +169,7 @@ def test_what_is_wrong_with_a_backup_leaves_the_node_as_it_is(node, tmp_path, se
     assert read("k") == LARGE and identity.load() == node and confirmation.is_confirmed()
 
 
-def test_the_command_line_makes_and_checks_a_backup(node, tmp_path):
+def test_command_creates_and_verifies_backup(node, tmp_path):
     key, file, said = tmp_path / "key", tmp_path / "file", io.StringIO()
     key.write_text(secrets.token_hex(32))
     for action in ("create", "verify"):
@@ -180,7 +180,7 @@ def test_the_command_line_makes_and_checks_a_backup(node, tmp_path):
     assert made.partition(": ")[2] == checked.partition(": ")[2]
 
 
-def test_a_file_is_there_only_when_it_is_whole(node, tmp_path, monkeypatch):
+def test_backup_file_is_created_atomically(node, tmp_path, monkeypatch):
     path, summary = backup.create_file(tmp_path, KEY, has_bodies=True)
     assert path.name.startswith(node.node_id) and path.stat().st_mode & 0o77 == 0
     assert summary.totals.damaged == 0
@@ -198,6 +198,6 @@ def test_a_file_is_there_only_when_it_is_whole(node, tmp_path, monkeypatch):
     assert sorted(p.name for p in tmp_path.iterdir()) == sorted([path.name, "second"])
 
 
-def test_an_invalid_value_is_reported_as_damage(db):
+def test_invalid_value_is_reported_as_damage(db):
     with pytest.raises(BackupBroken, match="is invalid"):
         tables.Loader(has_bodies=False).take("auth.group", ["id", "name"], [["x", "ops"]])

@@ -54,7 +54,7 @@ HARMLESS_CLIENTS = (
 )
 
 
-def test_only_tasks_that_are_declared_harmless_run(monkeypatch):
+def test_only_tasks_declared_harmless_run_while_unconfirmed(monkeypatch):
     app.loader.import_default_modules()
     tasks = {name: task for name, task in app.tasks.items() if not name.startswith("celery.")}
     assert {entry["task"] for entry in app.conf.beat_schedule.values()} <= tasks.keys()
@@ -71,7 +71,7 @@ def test_only_tasks_that_are_declared_harmless_run(monkeypatch):
     assert all(task() for task in tasks.values())
 
 
-def test_every_client_of_another_server_asks_for_the_confirmation():
+def test_every_outgoing_client_checks_node_confirmation():
     sources = [path for top in ("rs3gw", "cluster", "replication") for path in _python_files(top)]
     unguarded = [
         name
@@ -87,7 +87,7 @@ def _python_files(top):
     return [(str(path.relative_to(ROOT)), path.read_text()) for path in (ROOT / top).rglob("*.py")]
 
 
-def test_clients_refuse_to_send(settings):
+def test_outgoing_clients_refuse_to_send_while_unconfirmed(settings):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     confirmation.mark_unconfirmed()
     access = Access(
@@ -109,7 +109,7 @@ def test_clients_refuse_to_send(settings):
             send()
 
 
-def test_every_path_of_the_cluster_port_refuses_a_member(settings):
+def test_unconfirmed_node_refuses_members_on_every_cluster_path(settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     member = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     confirmation.mark_unconfirmed()
@@ -139,7 +139,7 @@ def expiring(bucket, settings):  # noqa: F811
     return bucket
 
 
-def test_lifecycle_waits_for_the_confirmation_that_announces_it(expiring, api):  # noqa: F811
+def test_lifecycle_waits_for_confirmation_which_previews_expirations(expiring, api):  # noqa: F811
     put(expiring, "c")
     object_writes.delete_object(bucket=expiring, key="c")
     expire_objects()
@@ -158,7 +158,7 @@ def test_lifecycle_waits_for_the_confirmation_that_announces_it(expiring, api): 
     assert texts("photos") == {}
 
 
-def test_the_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  # noqa: F811
+def test_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  # noqa: F811
     url = reverse("admin:confirmation")
     for page in ("admin:index", "admin:buckets", "admin:auth_user_changelist"):
         assert "Review and confirm" in console.get(reverse(page)).text
@@ -175,7 +175,7 @@ def test_the_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  #
     assert confirmation.is_confirmed()
 
 
-def test_the_command_confirms_only_when_told_to(expiring, settings):
+def test_command_confirms_only_on_explicit_request(expiring, settings):
     said = io.StringIO()
     call_command("confirm", "--dry-run", "--json", stdout=said)
     assert json.loads(said.getvalue())["effects"]["expiring_buckets"] == ["photos"]
@@ -190,7 +190,7 @@ def test_the_command_confirms_only_when_told_to(expiring, settings):
     assert confirmation.is_confirmed()
 
 
-def test_a_confirmed_copy_writes_under_its_own_id(node, api):  # noqa: F811
+def test_confirmed_copy_uses_new_writer_id(node, api):  # noqa: F811
     confirmation.mark_unconfirmed(Cause.COPIED, "It is a copy.", shared_actor=node.actor)
     try:
         api.post("/api/confirmation")

@@ -39,13 +39,13 @@ def wait_for_another(directory, old):
     wait_until(lambda: answers(directory), seconds=20, what="it answers")
 
 
-def test_a_broker_that_is_killed_is_started_again(broker):
+def test_killed_broker_is_restarted(broker):
     old = process_of(broker)
     os.kill(old, signal.SIGKILL)
     wait_for_another(broker, old)
 
 
-def test_workers_of_a_node_share_a_broker_and_who_stays_replaces_it(tmp_path):
+def test_workers_share_broker_and_remaining_worker_restarts_it(tmp_path):
     first, second = (EmbeddedBroker(tmp_path, redis_program()) for _ in range(2))
     first.start()
     old = process_of(tmp_path)

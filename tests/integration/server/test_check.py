@@ -49,7 +49,7 @@ def region(db, settings):
     selectors.forget()
 
 
-def test_without_a_word_on_upgrades_it_is_djangos_command(capsys):
+def test_check_without_upgrade_flag_runs_django_checks(capsys):
     call_command("check")
     call_command("check", "--list-tags")
 
@@ -58,7 +58,7 @@ def test_without_a_word_on_upgrades_it_is_djangos_command(capsys):
     assert "cluster" in said.splitlines()
 
 
-def test_a_variable_that_is_no_setting_is_named_with_the_likely_one(monkeypatch, capsys):
+def test_unknown_variable_is_reported_with_closest_setting(monkeypatch, capsys):
     monkeypatch.setenv("RS3GW_REPLICATON_MODE", "quorum")
     monkeypatch.setenv("RS3GW_SERVICE_HOST", "10.0.0.1")
     monkeypatch.setenv("RS3GW_PORT", "tcp://10.0.0.1:9000")
@@ -70,7 +70,7 @@ def test_a_variable_that_is_no_setting_is_named_with_the_likely_one(monkeypatch,
     assert "identified 1 issue" in said
 
 
-def test_it_tells_which_migrations_will_run_and_how_much_they_touch(region, capsys):
+def test_upgrade_check_lists_pending_migrations_and_their_size(region, capsys):
     MigrationRecorder(connection).record_unapplied("cluster", "0007_rotated_secrets")
     MigrationRecorder(connection).record_unapplied("cluster", "0006_disks")
 
@@ -83,7 +83,7 @@ def test_it_tells_which_migrations_will_run_and_how_much_they_touch(region, caps
     assert ("cluster", "0006_disks") not in applied
 
 
-def test_data_of_a_newer_release_is_not_for_this_one(db, capsys):
+def test_upgrade_check_refuses_data_of_newer_release(db, capsys):
     MigrationRecorder(connection).record_applied("storage", "0999_of_a_newer_release")
 
     status, checks = upgrade_check(capsys)
@@ -92,7 +92,7 @@ def test_data_of_a_newer_release_is_not_for_this_one(db, capsys):
     assert "Start the newer release again" in checks["Release"]["found"]
 
 
-def test_a_node_is_not_stopped_while_another_one_is_away(region, capsys):
+def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
     assert upgrade_check(capsys)[0] == 0
 
     region.update(liveness="failed")
@@ -103,7 +103,7 @@ def test_a_node_is_not_stopped_while_another_one_is_away(region, capsys):
     assert checks["Without this node"]["found"] == "node-2 is failed as well"
 
 
-def test_it_names_the_node_whose_release_is_too_far_away(region, capsys):
+def test_upgrade_check_names_node_with_incompatible_release(region, capsys):
     region.update(metadata={"rs3gw.protocol": "7-9"}, version="7.0.0")
     selectors.forget()
 
@@ -113,7 +113,7 @@ def test_it_names_the_node_whose_release_is_too_far_away(region, capsys):
     assert "Upgrade this node to a release between" in checks["Release of node-2"]["advice"]
 
 
-def test_a_node_that_hears_nobody_does_not_guess(region, capsys):
+def test_upgrade_check_warns_when_membership_is_stale(region, capsys):
     region.update(last_seen=clock.utcnow() - timedelta(hours=1))
     selectors.forget()
 

@@ -19,7 +19,7 @@ from tests.servers import PostgresServer, python_path
 needs_postgres = pytest.mark.needs("postgres")
 
 
-def test_an_old_sqlite_is_refused_with_advice(monkeypatch):
+def test_old_sqlite_is_refused_with_advice(monkeypatch):
     monkeypatch.setattr(connection, "vendor", "sqlite")
     monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 34, 1))
     database_checks.check()
@@ -57,13 +57,13 @@ def refusal(url, tmp_path, command="init_node"):
 @pytest.mark.parametrize(
     ("encoding", "command"), [("LATIN1", "init_node"), ("SQL_ASCII", "migrate")]
 )
-def test_a_new_database_must_be_in_utf8(server, tmp_path, encoding, command):
+def test_new_database_must_be_in_utf8(server, tmp_path, encoding, command):
     url = database(server, encoding.lower(), f"ENCODING '{encoding}' LOCALE 'C'")
     assert f"encoding {encoding}, and rs3gw needs UTF8" in refusal(url, tmp_path, command)
 
 
 @needs_postgres
-def test_a_database_that_cannot_be_written_is_refused(server, tmp_path):
+def test_read_only_database_is_refused(server, tmp_path):
     url = database(server, "frozen", "", "default_transaction_read_only = on")
     assert "The database is read-only" in refusal(url, tmp_path)
     with psycopg.connect(server.url, autocommit=True) as admin:
@@ -72,12 +72,12 @@ def test_a_database_that_cannot_be_written_is_refused(server, tmp_path):
 
 
 @needs_postgres
-def test_a_failed_connection_is_explained(server, tmp_path):
+def test_failed_connection_is_explained(server, tmp_path):
     assert 'database "postgres2" does not exist' in refusal(f"{server.url}2", tmp_path)
 
 
 @needs_postgres
-def test_a_node_works_with_unusual_defaults_and_keeps_its_old_encoding(server, tmp_path):
+def test_node_works_with_unusual_defaults_and_keeps_its_old_encoding(server, tmp_path):
     url = database(
         server,
         "unusual",

@@ -46,7 +46,7 @@ def status_of(folder, capsys):
 
 
 @pytest.mark.parametrize("action", ["down", "kill", "pause"])
-def test_a_process_of_somebody_else_is_left_alone(folder, stranger, capsys, action):
+def test_unrelated_process_is_not_killed(folder, stranger, capsys, action):
     assert status_of(folder, capsys)["state"] == "stopped"
     call_command("devcluster", action, "--dir", str(folder))
     assert stranger.poll() is None
@@ -54,13 +54,13 @@ def test_a_process_of_somebody_else_is_left_alone(folder, stranger, capsys, acti
     assert state.rpartition(")")[2].split()[0] == "S"
 
 
-def test_a_folder_works_where_it_is(folder, tmp_path, capsys):
+def test_moved_or_copied_cluster_folder_still_works(folder, tmp_path, capsys):
     moved = folder.rename(tmp_path / "moved")
     node = status_of(moved, capsys)
     assert node["data_dir"] == node["env"]["RS3GW_DATA_DIR"] == str(moved / "us-east-1-1")
 
 
-def test_a_port_in_use_is_named_before_anything_is_created(tmp_path):
+def test_port_in_use_is_named_before_anything_is_created(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         with pytest.raises(CommandError, match=f"port {port} cannot be used.*--base-port"):

@@ -39,7 +39,7 @@ def seeds(db, settings, monkeypatch):
     process_state.reset()
 
 
-def test_a_node_that_joins_others_makes_no_key_and_names_theirs(seeds, settings):
+def test_joining_node_creates_no_key_and_refers_to_existing_keys(seeds, settings):
     settings.RS3GW_INIT_ACCESS_KEY = "AKOFMYOWN"
     seeds["d:9001"] = [{**KEY, "is_deleted": False}]
     made = first_start.prepare()
@@ -48,7 +48,7 @@ def test_a_node_that_joins_others_makes_no_key_and_names_theirs(seeds, settings)
     assert "work on this node too: AKREGION." in made.keys_of_region
 
 
-def test_a_member_that_starts_again_makes_no_other_key(seeds, settings):
+def test_restarted_member_creates_no_second_key(seeds, settings):
     made = first_start.prepare()
     settings.RS3GW_INIT_ACCESS_KEY = "AKANOTHER"
 
@@ -56,16 +56,14 @@ def test_a_member_that_starts_again_makes_no_other_key(seeds, settings):
     assert AccessKey.objects.count() == 1
 
 
-def test_a_key_that_the_region_has_deleted_does_not_come_back(seeds):
+def test_key_deleted_in_region_is_not_recreated(seeds):
     seeds["c:9001"] = [{**KEY, "is_deleted": True}]
 
     assert "none is enabled" in first_start.prepare().keys_of_region
 
 
 @pytest.mark.parametrize(("address", "makes"), [("b:9001", True), ("e:9001", False)])
-def test_of_nodes_that_start_a_region_together_the_first_makes_the_key(
-    seeds, settings, address, makes
-):
+def test_only_first_of_founding_nodes_creates_the_key(seeds, settings, address, makes):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = address
     conf.forget()
     seeds["c:9001"] = []
@@ -75,14 +73,14 @@ def test_of_nodes_that_start_a_region_together_the_first_makes_the_key(
     assert ("created by its node at b:9001" in made.keys_of_region) != makes
 
 
-def test_a_node_without_others_makes_its_key(seeds, settings):
+def test_standalone_node_creates_its_key(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     conf.forget()
 
     assert first_start.prepare().access_key
 
 
-def test_a_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
+def test_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     conf.forget()
     now = clock.utcnow()
@@ -93,9 +91,7 @@ def test_a_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
     assert not made.access_key
 
 
-def test_a_node_of_a_region_does_not_start_by_itself_on_an_empty_disk(
-    db, settings, monkeypatch, tmp_path
-):
+def test_member_with_empty_disk_refuses_to_start_standalone(db, settings, monkeypatch, tmp_path):
     monkeypatch.delenv("RS3GW_CLUSTER_ENABLED", raising=False)
     monkeypatch.setenv("RS3GW_CLUSTER_ADVERTISE_ADDR", "node-4.internal:9001")
     settings.RS3GW_CLUSTER_ENABLED = False
@@ -106,7 +102,7 @@ def test_a_node_of_a_region_does_not_start_by_itself_on_an_empty_disk(
     assert not identity.path().exists()
 
 
-def test_an_admin_who_arrives_from_the_region_during_the_start_is_kept(db, settings, monkeypatch):
+def test_admin_replicated_during_startup_is_kept(db, settings, monkeypatch):
     settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD = "ann", "a long password"
 
     def hash_while_the_user_arrives(*_):

@@ -42,7 +42,7 @@ def words(monkeypatch):
     return said
 
 
-def test_peers_are_told_before_the_ports_close(words, settings):
+def test_peers_are_notified_before_ports_close(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
 
     web_process.retire(Told(words), StopSignals())
@@ -52,7 +52,7 @@ def test_peers_are_told_before_the_ports_close(words, settings):
     assert (answer.status_code, answer.content) == (503, b"stopping")
 
 
-def test_a_node_that_is_alone_waits_for_nobody(words, settings):
+def test_standalone_node_skips_drain_period(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = False, LONG_SECONDS
 
     web_process.retire(Told(words), StopSignals())
@@ -60,7 +60,7 @@ def test_a_node_that_is_alone_waits_for_nobody(words, settings):
     assert words == ["retire", "stop"]
 
 
-def test_a_second_signal_ends_the_quiet_time(words, settings):
+def test_second_signal_ends_drain_period(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, LONG_SECONDS
     signals = StopSignals()
     signals.receive()
@@ -71,7 +71,7 @@ def test_a_second_signal_ends_the_quiet_time(words, settings):
     assert words == ["retire", "tell", "stop at once"]
 
 
-def test_a_failure_to_tell_the_peers_does_not_keep_it(words, settings, monkeypatch):
+def test_failure_to_notify_peers_does_not_block_shutdown(words, settings, monkeypatch):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
 
     def fail():
@@ -83,7 +83,7 @@ def test_a_failure_to_tell_the_peers_does_not_keep_it(words, settings, monkeypat
     assert words == ["retire", "stop"]
 
 
-def test_a_retiring_server_serves_on_and_lets_each_connection_end(servers):
+def test_draining_server_responds_with_connection_close(servers):
     listener = servers.start(Recorder(), threads=2)
     with Client(listener.port) as kept, Client(listener.port) as new:
         assert kept.ask(GET).headers.get("connection", "keep-alive") == "keep-alive"
@@ -93,7 +93,7 @@ def test_a_retiring_server_serves_on_and_lets_each_connection_end(servers):
         assert new.ask(GET).headers["connection"] == "close"
 
 
-def test_a_server_in_a_hurry_does_not_wait_for_its_requests(servers):
+def test_forced_stop_does_not_wait_for_requests(servers):
     gate, abort = Gate(), threading.Event()
     listener = servers.start(gate, threads=1)
     with Client(listener.port) as client:

@@ -53,7 +53,7 @@ def test_busy_clients_do_not_starve_the_others(servers):
             thread.join()
 
 
-def test_idle_connections_cost_no_thread(servers):
+def test_idle_connections_use_no_thread(servers):
     listener = servers.start(Recorder(), threads=1)
     idle = [Client(listener.port) for _ in range(50)]
     for client in idle:
@@ -84,7 +84,7 @@ def test_one_port_cannot_starve_the_other():
     server.stop(1)
 
 
-def test_a_connection_too_many_is_told_to_come_back(servers):
+def test_connection_over_limit_is_asked_to_retry(servers):
     gate = Gate()
     listener = servers.start(gate, connections_max=3, first_request_seconds=PATIENCE_SECONDS)
     with contextlib.ExitStack() as stack:
@@ -104,7 +104,7 @@ def test_a_connection_too_many_is_told_to_come_back(servers):
         assert client.ask(GET).status == 200
 
 
-def test_the_longest_idle_connection_makes_way_for_a_new_one(servers):
+def test_longest_idle_connection_is_evicted_for_new_one(servers):
     limits = {"connections_max": 3, "first_request_seconds": 0, "linger_seconds": 0}
     listener = servers.start(Recorder(), threads=1, **limits)
     with contextlib.ExitStack() as stack:
@@ -119,7 +119,7 @@ def test_the_longest_idle_connection_makes_way_for_a_new_one(servers):
         assert (begun.ask(GET[9:]).status, first.ask(GET).status) == (200, 200)
 
 
-def test_a_running_request_ends_before_the_server_does(servers):
+def test_shutdown_waits_for_running_request(servers):
     gate = Gate()
     listener = servers.start(gate)
     with Client(listener.port) as client, Client(listener.port) as idle:
@@ -141,7 +141,7 @@ def test_a_running_request_ends_before_the_server_does(servers):
         assert not stopping.is_alive()
 
 
-def test_a_request_that_does_not_end_does_not_hold_up_the_server(servers):
+def test_hanging_request_does_not_block_shutdown(servers):
     app = Recorder()
     listener = servers.start(app)
     with Client(listener.port) as client:
@@ -154,7 +154,7 @@ def test_a_request_that_does_not_end_does_not_hold_up_the_server(servers):
         assert isinstance(app.body(), ConnectionError)
 
 
-def test_threads_give_back_what_they_hold(servers):
+def test_cleanup_callback_runs_when_each_thread_ends(servers):
     ended, gate = threading.Semaphore(0), Gate()
     listener = servers.start(gate, threads=3, on_thread_end=ended.release)
     for _ in range(3):
@@ -183,7 +183,7 @@ PIECES = st.sampled_from(
 HOSTILE = st.lists(st.one_of(PIECES, st.binary(max_size=40)), min_size=1, max_size=12)
 
 
-def test_no_bytes_hang_or_crash_the_server(caplog):
+def test_arbitrary_bytes_never_hang_or_crash_server(caplog):
     started = Servers()
     listener = started.start(
         Recorder(), threads=2, head_timeout_seconds=0.2, progress_timeout_seconds=0.2

@@ -50,7 +50,7 @@ def describe(url):
 
 
 @pytest.mark.long
-def test_a_new_database_equals_one_that_went_through_all_migrations(tmp_path):
+def test_new_database_equals_one_that_went_through_all_migrations(tmp_path):
     new, old = f"sqlite://{tmp_path}/new", f"sqlite://{tmp_path}/old"
 
     assert "Created the tables" in migrate(new)
@@ -63,7 +63,7 @@ def test_a_new_database_equals_one_that_went_through_all_migrations(tmp_path):
 
 
 @pytest.mark.long
-def test_a_plan_creates_nothing(tmp_path):
+def test_migrate_plan_creates_no_tables(tmp_path):
     url = f"sqlite://{tmp_path}/planned"
 
     assert "storage.0001_initial" in migrate(url, "--plan")

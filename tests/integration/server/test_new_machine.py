@@ -41,14 +41,14 @@ def node(tmp_path_factory):
     return run_there
 
 
-def test_a_command_of_a_user_without_a_name_is_done_and_audited(node):
+def test_command_runs_and_is_audited_for_uid_without_username(node):
     node("create_user", "--id", "alice")
     entries = node("audit", "list", "--json")
     assert f"uid {os.getuid()}" in entries
     assert "create_user" in entries
 
 
-def test_the_secrets_of_a_backup_are_read_without_them(node, tmp_path):
+def test_backup_secrets_can_be_read_without_node_secrets(node, tmp_path):
     (tmp_path / "key").write_text("b" * 40)
     backup = [str(tmp_path / "backup"), "--key-file", str(tmp_path / "key")]
     node("backup", "create", *backup)
@@ -72,13 +72,13 @@ def test_help_needs_no_node_and_creates_none(tmp_path, words):
 @pytest.mark.parametrize(
     ("command", "said"), [("serv", "Did you mean serve?"), ("list_users", "RS3GW_SECRET_KEY")]
 )
-def test_only_a_command_that_exists_asks_for_the_secret_key(tmp_path, command, said):
+def test_only_existing_commands_require_secret_key(tmp_path, command, said):
     done = run(tmp_path, command)
     assert done.returncode == 1
     assert said in done.stderr
 
 
-def test_a_public_url_with_a_path_stops_the_start(tmp_path):
+def test_public_url_with_a_path_stops_the_start(tmp_path):
     done = run(tmp_path, "serve", RS3GW_PUBLIC_URL="https://example.com/storage")
     assert done.returncode == 1
     assert done.stderr.startswith("rs3gw: RS3GW_PUBLIC_URL=")

@@ -8,7 +8,7 @@ from django.db.utils import ConnectionHandler
 from rs3gw.common.environment.database_url import database_of
 
 
-def test_a_read_only_connection_refuses_writes(tmp_path, db):
+def test_read_only_connection_refuses_writes(tmp_path, db):
     if connection.vendor == "sqlite":
         found = database_of(f"sqlite:///{tmp_path}/own", connections_max=2, is_read_only=True)
     else:

@@ -16,7 +16,7 @@ def environ_of(servers, request):
         return app.environ()
 
 
-def test_the_target_arrives_as_sent_and_decoded(servers):
+def test_request_target_is_passed_raw_and_decoded(servers):
     environ = environ_of(
         servers, b"GET /b/a%2Fb//..%FF%20?x=%2F&y HTTP/1.1\r\nHost: s3.example.com\r\n\r\n"
     )
@@ -39,7 +39,7 @@ def test_the_target_arrives_as_sent_and_decoded(servers):
         (b"/p?u=http://host/q", "/p", "u=http://host/q"),
     ],
 )
-def test_a_whole_url_is_a_target_too(servers, target, path, query):
+def test_absolute_form_target_is_accepted(servers, target, path, query):
     environ = environ_of(servers, b"GET " + target + b" HTTP/1.1\r\nHost: a\r\n\r\n")
     assert (environ["PATH_INFO"], environ["QUERY_STRING"]) == (path, query)
     assert environ["RAW_URI"] == target.decode()
@@ -57,7 +57,7 @@ def test_repeated_headers_are_joined(servers):
     assert environ["HTTP_COOKIE"] == "a=1; b=2"
 
 
-def test_a_header_with_an_underscore_is_dropped(servers):
+def test_header_with_an_underscore_is_dropped(servers):
     lines = b"X_Forwarded-For: evil\r\nContent_Length: 5\r\nContent-Type: text/plain\r\n"
     environ = environ_of(servers, HEAD + lines + b"\r\n")
     assert "HTTP_X_FORWARDED_FOR" not in environ
@@ -66,14 +66,14 @@ def test_a_header_with_an_underscore_is_dropped(servers):
     assert environ["CONTENT_TYPE"] == "text/plain"
 
 
-def test_headers_with_an_underscore_are_kept_apart(servers):
+def test_headers_with_underscore_are_passed_separately(servers):
     lines = b"X-Amz-Meta-A_B: 1\r\nx-amz-meta-a-b: 2\r\nX-AMZ-META-A_B: 3\r\n"
     environ = environ_of(servers, HEAD + lines + b"\r\n")
     assert environ["HTTP_X_AMZ_META_A_B"] == "2"
     assert environ[UNDERSCORED] == {"x-amz-meta-a_b": "1,3"}
 
 
-def test_bodies_of_both_framings_arrive(servers):
+def test_fixed_length_and_chunked_bodies_are_received(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         client.ask(b"PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 300000\r\n\r\n", b"x" * 300_000)
@@ -87,7 +87,7 @@ def test_bodies_of_both_framings_arrive(servers):
         assert "HTTP_X_TRAILER" not in app.environ()
 
 
-def test_lines_and_pieces_can_be_read(servers):
+def test_body_can_be_read_by_line_and_by_size(servers):
     def app(environ, start_response):
         body = environ["wsgi.input"]
         read = [body.read(2), body.readline(), body.readline(3), body.read(0), *body]
@@ -111,7 +111,7 @@ def test_lines_and_pieces_can_be_read(servers):
         b"PUT /a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n",
     ],
 )
-def test_a_body_that_ends_early_is_an_error(servers, request_bytes):
+def test_truncated_body_raises_error(servers, request_bytes):
     app = Recorder()
     client = Client(servers.start(app).port)
     client.send(request_bytes)
@@ -122,7 +122,7 @@ def test_a_body_that_ends_early_is_an_error(servers, request_bytes):
     assert isinstance(error, ConnectionError)
 
 
-def test_a_body_that_turns_malformed_is_an_error(servers):
+def test_malformed_body_raises_error(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         client.send(b"PUT /a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n")
@@ -132,7 +132,7 @@ def test_a_body_that_turns_malformed_is_an_error(servers):
         assert client.is_closed()
 
 
-def test_a_body_that_stops_arriving_is_an_error(servers):
+def test_stalled_body_times_out(servers):
     app = Recorder()
     listener = servers.start(app, progress_timeout_seconds=0.05)
     with Client(listener.port) as client:
@@ -141,7 +141,7 @@ def test_a_body_that_stops_arriving_is_an_error(servers):
         assert client.is_closed()
 
 
-def test_a_slow_body_is_no_error_while_it_moves(servers):
+def test_slow_body_is_accepted_while_it_progresses(servers):
     app = Recorder()
     listener = servers.start(app, progress_timeout_seconds=0.5)
     with Client(listener.port) as client:
@@ -153,7 +153,7 @@ def test_a_slow_body_is_no_error_while_it_moves(servers):
     assert app.body() == b"abcd"
 
 
-def test_a_body_that_drips_does_not_keep_its_thread(servers):
+def test_trickling_body_does_not_hold_its_thread(servers):
     app = Recorder()
     listener = servers.start(app, progress_timeout_seconds=0.3, body_rate_min=1000)
     with Client(listener.port) as client:
@@ -170,7 +170,7 @@ def test_a_body_that_drips_does_not_keep_its_thread(servers):
 EXPECTING = b"PUT /a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n"
 
 
-def test_the_body_is_called_for_when_it_is_first_read(servers):
+def test_100_continue_is_sent_on_first_body_read(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         assert client.ask(EXPECTING).status == 100
@@ -180,7 +180,7 @@ def test_the_body_is_called_for_when_it_is_first_read(servers):
 
 
 @pytest.mark.parametrize("value", [b"", b" ", b"200", b"\xff", b"101-continue"])
-def test_an_expectation_that_nobody_knows_is_ignored(servers, value):
+def test_unknown_expectation_is_ignored(servers, value):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         for _ in range(2):
@@ -188,7 +188,7 @@ def test_an_expectation_that_nobody_knows_is_ignored(servers, value):
             assert app.body() == b"abc"
 
 
-def test_the_body_is_called_for_once_among_other_expectations(servers):
+def test_100_continue_is_sent_once_among_other_expectations(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         assert client.ask(EXPECTING.replace(b"100-continue", b"x, 100-Continue")).status == 100
@@ -196,13 +196,13 @@ def test_the_body_is_called_for_once_among_other_expectations(servers):
         assert client.ask(HEAD + b"\r\n").status == 200
 
 
-def test_an_expectation_without_a_body_is_met_by_the_answer(servers):
+def test_expect_without_body_gets_final_response(servers):
     with Client(servers.start(Recorder()).port) as client:
         for _ in range(2):
             assert client.ask(HEAD + b"Expect: 100-continue\r\n\r\n").status == 200
 
 
-def test_a_request_is_refused_before_its_body(servers):
+def test_request_is_refused_before_its_body_is_sent(servers):
     def app(environ, start_response):
         start_response("403 Forbidden", [("Content-Length", "0")])
         return []
@@ -214,14 +214,14 @@ def test_a_request_is_refused_before_its_body(servers):
         assert client.is_closed()
 
 
-def test_nobody_is_called_for_a_body_that_came_along(servers):
+def test_100_continue_is_skipped_if_body_already_arrived(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         assert client.ask(EXPECTING + b"abc").status == 200
         assert client.ask(EXPECTING.replace(b"1.1", b"1.0"), b"abc").status == 200
 
 
-def test_what_is_left_of_a_small_body_does_not_become_a_request(servers):
+def test_unread_small_body_is_not_parsed_as_request(servers):
     app = Recorder(reads=False)
     with Client(servers.start(app).port) as client:
         for _ in range(3):
@@ -233,7 +233,7 @@ def test_what_is_left_of_a_small_body_does_not_become_a_request(servers):
         assert app.environs.empty()
 
 
-def test_an_unread_large_body_ends_the_connection_but_its_answer_arrives(servers):
+def test_unread_large_body_closes_connection_after_response(servers):
     app = Recorder(reads=False)
     with Client(servers.start(app).port) as client:
         client.send(b"PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 30000000\r\n\r\n")
@@ -243,7 +243,7 @@ def test_an_unread_large_body_ends_the_connection_but_its_answer_arrives(servers
         assert client.is_closed()
 
 
-def test_a_client_that_holds_back_an_unread_body_frees_its_thread(servers):
+def test_withheld_unread_body_does_not_hold_thread(servers):
     app = Recorder(reads=False)
     listener = servers.start(app, threads=1, drain_timeout_seconds=0.05)
     with Client(listener.port) as idler, Client(listener.port) as client:
@@ -252,7 +252,7 @@ def test_a_client_that_holds_back_an_unread_body_frees_its_thread(servers):
         assert idler.is_closed()
 
 
-def test_several_requests_at_once_are_answered_in_order(servers):
+def test_pipelined_requests_are_answered_in_order(servers):
     def app(environ, start_response):
         start_response("200 OK", [])
         return [environ["PATH_INFO"].encode(), environ["wsgi.input"].read()]
@@ -278,14 +278,14 @@ def test_requests_before_a_malformed_one_are_answered(servers):
 
 
 @pytest.mark.parametrize("value", [b"close", b"Close", b"te, close", b"close, keep-alive"])
-def test_a_client_may_end_the_connection_with_a_request(servers, value):
+def test_client_can_request_connection_close(servers, value):
     with Client(servers.start(Recorder()).port) as client:
         answer = client.ask(HEAD + b"Connection: " + value + b"\r\n\r\n")
         assert (answer.body, answer.headers["connection"]) == (b"ok", "close")
         assert client.is_closed()
 
 
-def test_bytes_after_the_last_request_do_not_spoil_its_answer(servers):
+def test_trailing_bytes_do_not_corrupt_last_response(servers):
     with Client(servers.start(Recorder()).port) as client:
         assert client.ask(HEAD + b"Connection: close\r\n\r\nGET").status == 200
         assert client.is_closed()
@@ -305,9 +305,7 @@ def test_bytes_after_the_last_request_do_not_spoil_its_answer(servers):
         (b"CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n", 501),
     ],
 )
-def test_what_cannot_be_served_is_refused_and_never_reaches_the_application(
-    servers, request_bytes, status
-):
+def test_invalid_request_never_reaches_application(servers, request_bytes, status):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         answer = client.ask(request_bytes)
@@ -316,7 +314,7 @@ def test_what_cannot_be_served_is_refused_and_never_reaches_the_application(
     assert app.environs.empty()
 
 
-def test_a_head_that_does_not_end_is_refused_and_costs_no_thread(servers):
+def test_incomplete_request_head_is_refused_without_using_thread(servers):
     app = Recorder()
     listener = servers.start(app, threads=1, head_timeout_seconds=0.3)
     slow = [Client(listener.port) for _ in range(20)]
@@ -330,7 +328,7 @@ def test_a_head_that_does_not_end_is_refused_and_costs_no_thread(servers):
         client.socket.close()
 
 
-def test_a_head_may_arrive_byte_by_byte(servers):
+def test_request_head_can_arrive_byte_by_byte(servers):
     app = Recorder()
     with Client(servers.start(app).port) as client:
         for byte in HEAD + b"\r\n":
@@ -338,7 +336,7 @@ def test_a_head_may_arrive_byte_by_byte(servers):
         assert client.answer().status == 200
 
 
-def test_a_forgotten_connection_is_closed(servers):
+def test_idle_connection_times_out(servers):
     listener = servers.start(Recorder(), idle_timeout_seconds=0.1)
     with Client(listener.port) as client, Client(listener.port) as silent:
         client.ask(HEAD + b"\r\n")
@@ -354,7 +352,7 @@ def test_ipv6_is_served(servers):
         assert app.environ()["REMOTE_ADDR"] == "::1"
 
 
-def test_a_client_that_leaves_while_idle_is_forgotten(servers):
+def test_disconnected_idle_client_frees_its_connection_slot(servers):
     listener = servers.start(Recorder(), connections_max=2)
     for _ in range(20):
         with Client(listener.port) as client:

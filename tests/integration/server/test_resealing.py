@@ -138,7 +138,7 @@ def reseal():
     return out.getvalue(), 0
 
 
-def test_a_former_key_opens_everything_until_nothing_needs_it(s3, alone):
+def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
     before, written = sealed_texts(), stamps()
     assert len(before) == 18
     change_key(alone)
@@ -155,7 +155,7 @@ def test_a_former_key_opens_everything_until_nothing_needs_it(s3, alone):
     assert reseal()[0].startswith("0 rows were re-encrypted")
 
 
-def test_a_row_that_changes_meanwhile_is_read_again(s3, alone, monkeypatch):
+def test_concurrently_changed_row_is_read_again(s3, alone, monkeypatch):
     change_key(alone)
     key, renew = AccessKey.objects.get(), secretbox.renew
     newest = secretbox.seal(b"changed meanwhile", purpose="access-key")
@@ -171,7 +171,7 @@ def test_a_row_that_changes_meanwhile_is_read_again(s3, alone, monkeypatch):
     assert AccessKey.objects.get().sealed_secret == newest
 
 
-def test_what_no_key_opens_is_named(s3, alone):
+def test_undecryptable_values_are_reported(s3, alone):
     alone.SECRET_KEY = secrets.token_hex(32)
     row = f"s3.accesskey.sealed_secret {AccessKey.objects.get().pk}"
 
@@ -182,7 +182,7 @@ def test_what_no_key_opens_is_named(s3, alone):
     assert row in warning.msg and "RS3GW_SECRET_KEY_FALLBACKS" in warning.hint
 
 
-def test_what_the_region_gave_is_sealed_again(alone):
+def test_join_grant_is_reencrypted_with_new_key(alone):
     directory, sealed = alone.RS3GW_DATA_DIR, join_grant.seal("s" * 40, alone.SECRET_KEY)
     given = join_grant.Grant(region="r", cluster_id="c", sealed_secret=sealed, seed_nodes=())
     join_grant.keep(directory, given)
@@ -209,7 +209,7 @@ def sealing_calls():
                     yield call.attr, eval(code, vars(importlib.import_module(name)))
 
 
-def test_whatever_is_sealed_is_known_to_the_command():
+def test_reseal_command_covers_every_encrypted_value():
     own = {purpose for purposes in resealing.NODE_SECRETS.values() for purpose in purposes.values()}
     known = {"seal": own, "seal_for_cluster": set(resealing.SHARED_SECRETS.values())}
     found = set(sealing_calls())
@@ -218,7 +218,7 @@ def test_whatever_is_sealed_is_known_to_the_command():
     assert [call for call in found if call[1] not in known[call[0]] | ELSEWHERE] == []
 
 
-def test_every_field_with_sealed_texts_is_known_to_the_command():
+def test_reseal_command_covers_every_encrypted_field():
     places = {
         f"{model._meta.label_lower}.{field.name}"
         for model in apps.get_models()

@@ -33,7 +33,7 @@ def file():
         yield opened
 
 
-def test_head_and_small_body_leave_in_one_piece(servers):
+def test_headers_and_small_body_are_sent_in_one_write(servers):
     with Client(servers.start(answering([b"hello"])).port) as client:
         client.send(GET)
         data = client.socket.recv(65536)
@@ -42,7 +42,7 @@ def test_head_and_small_body_leave_in_one_piece(servers):
     assert b"\r\nContent-Length: 5\r\n" in data
 
 
-def test_every_answer_names_server_and_date(servers):
+def test_every_response_has_server_and_date_headers(servers):
     app = answering([b"x"], [("Date", "yesterday"), ("server", "other")])
     with Client(servers.start(app).port) as client:
         answer = client.ask(GET)
@@ -50,7 +50,7 @@ def test_every_answer_names_server_and_date(servers):
     assert parsedate_to_datetime(answer.headers["date"])
 
 
-def test_an_answer_of_unknown_length_is_chunked(servers):
+def test_response_of_unknown_length_is_chunked(servers):
     def app(environ, start_response):
         start_response("200 OK", [])
         yield b"a" * 100_000
@@ -64,7 +64,7 @@ def test_an_answer_of_unknown_length_is_chunked(servers):
             assert answer.body == b"a" * 100_000 + b"b"
 
 
-def test_an_old_client_is_answered_until_the_end(servers):
+def test_http_1_0_response_ends_by_closing_connection(servers):
     with Client(servers.start(answering([b"a", b"b"])).port) as client:
         answer = client.ask(GET_1_0)
         assert "transfer-encoding" not in answer.headers
@@ -72,7 +72,7 @@ def test_an_old_client_is_answered_until_the_end(servers):
         assert client.is_closed()
 
 
-def test_an_old_client_may_keep_its_connection(servers):
+def test_http_1_0_client_can_use_keep_alive(servers):
     with Client(servers.start(answering([b"ab"])).port) as client:
         for _ in range(2):
             answer = client.ask(b"GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
@@ -80,7 +80,7 @@ def test_an_old_client_may_keep_its_connection(servers):
 
 
 @pytest.mark.parametrize("headers", [[], [("Content-Length", "5")]])
-def test_head_gets_no_body(servers, headers):
+def test_head_response_has_no_body(servers, headers):
     with Client(servers.start(answering([b"hello"], headers)).port) as client:
         for _ in range(2):
             answer = client.ask(HEAD, method=b"HEAD")
@@ -90,7 +90,7 @@ def test_head_gets_no_body(servers, headers):
 
 @pytest.mark.parametrize("status", ["204 No Content", "304 Not Modified"])
 @pytest.mark.parametrize("chunks", [[], [b""], [b"unasked"], [b"a", b"b"]])
-def test_an_answer_without_body_is_not_framed(servers, status, chunks):
+def test_bodyless_response_has_no_framing(servers, status, chunks):
     with Client(servers.start(answering(chunks, status=status)).port) as client:
         for _ in range(2):
             answer = client.ask(GET)
@@ -98,35 +98,35 @@ def test_an_answer_without_body_is_not_framed(servers, status, chunks):
             assert not {"transfer-encoding", "content-length"} & set(answer.headers)
 
 
-def test_an_unchanged_answer_keeps_the_length_that_it_would_have(servers):
+def test_304_response_keeps_content_length(servers):
     app = answering([b"hello"], [("Content-Length", "5")], "304 Not Modified")
     with Client(servers.start(app).port) as client:
         for _ in range(2):
             assert client.ask(GET).headers["content-length"] == "5"
 
 
-def test_head_of_an_answer_of_unknown_length_leaves_the_connection_usable(servers):
+def test_head_response_of_unknown_length_keeps_connection_usable(servers):
     with Client(servers.start(answering([b"a", b"b"])).port) as client:
         for _ in range(2):
             assert client.ask(HEAD, method=b"HEAD").status == 200
             assert client.ask(GET).body == b"ab"
 
 
-def test_more_than_was_announced_is_cut(servers):
+def test_body_longer_than_content_length_is_truncated(servers):
     app = answering([b"hel", b"lo world"], [("Content-Length", "5")])
     with Client(servers.start(app).port) as client:
         assert client.ask(GET).body == b"hello"
         assert client.ask(GET).body == b"hello"
 
 
-def test_less_than_was_announced_ends_the_connection(servers, caplog):
+def test_body_shorter_than_content_length_closes_connection(servers, caplog):
     app = answering([b"hel"], [("Content-Length", "5")])
     with caplog.at_level(logging.ERROR), Client(servers.start(app).port) as client:
         client.send(GET)
         assert client.rest().endswith(b"\r\n\r\nhel")
 
 
-def test_a_header_cannot_break_out_of_its_line(servers):
+def test_response_header_injection_is_prevented(servers):
     app = answering([b""], [("X-A", "a\r\nX-B: b"), ("X-C\r\nX-D", "d"), ("X-E", "e")])
     with Client(servers.start(app).port) as client:
         answer = client.ask(GET)
@@ -135,13 +135,13 @@ def test_a_header_cannot_break_out_of_its_line(servers):
     assert answer.headers["x-e"] == "e"
 
 
-def test_the_application_may_close_the_connection(servers):
+def test_application_may_close_the_connection(servers):
     with Client(servers.start(answering([b"a"], [("Connection", "close")])).port) as client:
         assert client.ask(GET).headers["connection"] == "close"
         assert client.is_closed()
 
 
-def test_the_write_callable_works(servers):
+def test_wsgi_write_callable_works(servers):
     def app(environ, start_response):
         write = start_response("200 OK", [])
         write(b"one ")
@@ -151,7 +151,7 @@ def test_the_write_callable_works(servers):
         assert client.ask(GET).body == b"one two"
 
 
-def test_a_failure_before_the_answer_is_a_500(servers, caplog):
+def test_error_before_response_returns_500(servers, caplog):
     def app(environ, start_response):
         raise OSError("the disk is broken")
 
@@ -162,7 +162,7 @@ def test_a_failure_before_the_answer_is_a_500(servers, caplog):
     assert "the disk is broken" in caplog.text
 
 
-def test_a_failure_inside_an_answer_cuts_it(servers, caplog):
+def test_error_during_response_aborts_connection(servers, caplog):
     def app(environ, start_response):
         start_response("200 OK", [])
         yield b"begun"
@@ -173,7 +173,7 @@ def test_a_failure_inside_an_answer_cuts_it(servers, caplog):
         assert client.rest().endswith(b"5\r\nbegun\r\n")
 
 
-def test_a_second_start_replaces_the_first_after_an_error(servers):
+def test_second_start_response_replaces_first_after_error(servers):
     def app(environ, start_response):
         start_response("200 OK", [("X-A", "1")])
         try:
@@ -203,14 +203,14 @@ class Closing:
         self.closed.set()
 
 
-def test_an_answer_is_closed_when_it_was_sent(servers):
+def test_response_iterable_is_closed_after_sending(servers):
     chunks = Closing(b"x", 3)
     with Client(servers.start(answering(chunks)).port) as client:
         assert client.ask(GET).body == b"xxx"
         assert chunks.closed.wait(PATIENCE_SECONDS)
 
 
-def test_an_answer_is_closed_when_the_client_left(servers):
+def test_response_iterable_is_closed_when_client_disconnects(servers):
     chunks = Closing(b"x" * 100_000, 1_000_000)
     client = Client(servers.start(answering(chunks)).port)
     client.send(GET)
@@ -219,7 +219,7 @@ def test_an_answer_is_closed_when_the_client_left(servers):
     assert chunks.closed.wait(PATIENCE_SECONDS)
 
 
-def test_an_answer_is_closed_when_the_client_does_not_read_it(servers):
+def test_response_iterable_is_closed_when_client_stops_reading(servers):
     chunks = Closing(b"x" * 100_000, 1_000_000)
     listener = servers.start(answering(chunks), progress_timeout_seconds=0.1)
     with Client(listener.port) as client:
@@ -227,7 +227,7 @@ def test_an_answer_is_closed_when_the_client_does_not_read_it(servers):
         assert chunks.closed.wait(PATIENCE_SECONDS)
 
 
-def test_a_failing_close_spoils_nothing(servers, caplog):
+def test_error_in_response_close_is_logged_and_connection_survives(servers, caplog):
     class Failing(Closing):
         def close(self):
             raise RuntimeError("close failed")
@@ -241,7 +241,7 @@ def test_a_failing_close_spoils_nothing(servers, caplog):
 
 @pytest.mark.parametrize(("offset", "length"), [(0, 3_000_000), (1234, 2_000_000), (5, 0)])
 @pytest.mark.parametrize("is_sized", [True, False])
-def test_a_part_of_a_file_is_sent_as_it_is(servers, file, offset, length, is_sized):
+def test_file_slice_is_sent_unchanged(servers, file, offset, length, is_sized):
     def app(environ, start_response):
         copy = os.fdopen(os.dup(file.fileno()), "rb")
         headers = [("Content-Length", str(length))] if is_sized else []
@@ -260,7 +260,7 @@ def test_a_part_of_a_file_is_sent_as_it_is(servers, file, offset, length, is_siz
         assert client.ask(GET).body == wanted
 
 
-def test_the_kernel_sends_the_file(servers, file, monkeypatch):
+def test_file_is_sent_with_sendfile(servers, file, monkeypatch):
     def no_iteration(self):
         raise AssertionError("the file was read")
 
@@ -274,7 +274,7 @@ def test_the_kernel_sends_the_file(servers, file, monkeypatch):
         assert len(client.ask(GET).body) == 3_000_000
 
 
-def test_a_file_is_closed_after_it_was_sent(servers, file):
+def test_file_is_closed_after_it_was_sent(servers, file):
     opened = []
 
     def app(environ, start_response):
@@ -288,7 +288,7 @@ def test_a_file_is_closed_after_it_was_sent(servers, file):
     assert opened[0].closed
 
 
-def test_a_file_that_shrank_cuts_the_answer(servers, file, caplog):
+def test_truncated_file_aborts_response(servers, file, caplog):
     def app(environ, start_response):
         start_response("200 OK", [])
         part = FileSlice(os.fdopen(os.dup(file.fileno()), "rb"), 2_900_000, 200_000)
@@ -304,7 +304,7 @@ def test_a_file_that_shrank_cuts_the_answer(servers, file, caplog):
     assert told == ["the file is shorter than its announced length"]
 
 
-def test_a_file_like_object_is_read_in_blocks(servers):
+def test_file_like_object_is_read_in_blocks(servers):
     class Source:
         def __init__(self):
             self.blocks = [b"one ", b"two"]
@@ -320,7 +320,7 @@ def test_a_file_like_object_is_read_in_blocks(servers):
         assert client.ask(GET).body == b"one two"
 
 
-def test_a_part_of_a_file_is_an_ordinary_iterable(file):
+def test_file_slice_is_iterable(file):
     wanted = file.read(2_000_000)
     assert b"".join(FileSlice(file, 0, 2_000_000)) == wanted
     with pytest.raises(EOFError):

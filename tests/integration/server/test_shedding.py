@@ -72,7 +72,7 @@ def filled(number, gate, admission):
         gate.opened.set()
 
 
-def test_what_is_too_much_is_turned_away_and_what_waited_is_answered(port):
+def test_excess_requests_are_shed_and_queued_ones_are_served(port):
     number, gate, admission, shed = port()
     with filled(number, gate, admission) as clients, Client(number) as late:
         answer = late.ask(GET)
@@ -85,7 +85,7 @@ def test_what_is_too_much_is_turned_away_and_what_waited_is_answered(port):
     wait_until(lambda: admission.running_count == 0, "all places are given back")
 
 
-def test_health_checks_are_answered_while_all_places_are_taken(port):
+def test_health_checks_are_served_when_all_slots_are_taken(port):
     number, gate, admission, _ = port()
     with filled(number, gate, admission), Client(number) as client:
         started = time.monotonic()
@@ -95,7 +95,7 @@ def test_health_checks_are_answered_while_all_places_are_taken(port):
 
 @pytest.mark.parametrize("size", [b"10", b"1000000"])
 @pytest.mark.parametrize("expectation", [b"", b"Expect: 100-continue\r\n"])
-def test_a_body_that_would_follow_is_not_read_and_the_connection_ends(port, expectation, size):
+def test_shed_request_body_is_not_read_and_connection_closes(port, expectation, size):
     number, gate, admission, _ = port()
     with filled(number, gate, admission), Client(number) as client:
         answer = client.ask(PUT + size + b"\r\n" + expectation + b"\r\n")
@@ -103,7 +103,7 @@ def test_a_body_that_would_follow_is_not_read_and_the_connection_ends(port, expe
         assert client.is_closed()
 
 
-def test_nobody_waits_for_longer_than_is_said(port):
+def test_queue_wait_is_bounded_by_timeout(port):
     number, gate, admission, shed = port(wait_seconds=0.2)
     with filled(number, gate, admission) as clients:
         statuses = []
@@ -122,7 +122,7 @@ def test_nobody_waits_for_longer_than_is_said(port):
         assert sorted(statuses) == [200, 200, 503, 503]
 
 
-def test_no_place_is_lost_under_load(port):
+def test_no_slot_leaks_under_load(port):
     number, gate, admission, _ = port()
     gate.opened.set()
     statuses = []

@@ -7,7 +7,7 @@ from django.db.migrations.recorder import MigrationRecorder
 from rs3gw.server import migrating
 
 
-def test_it_gives_up_with_a_word_on_what_to_do(monkeypatch):
+def test_waiting_for_tables_times_out_with_advice(monkeypatch):
     monkeypatch.setattr(migrating, "pending", lambda: ["a migration"])
     monkeypatch.setattr(migrating, "WAIT_SECONDS_MAX", -1)
 
@@ -15,7 +15,7 @@ def test_it_gives_up_with_a_word_on_what_to_do(monkeypatch):
         migrating.wait_for_tables()
 
 
-def test_tables_that_are_there_are_left_alone(db, monkeypatch):
+def test_existing_tables_are_left_unchanged(db, monkeypatch):
     monkeypatch.setattr(
         migrating, "call_command", lambda *_, **__: pytest.fail("nothing is behind")
     )
@@ -23,7 +23,7 @@ def test_tables_that_are_there_are_left_alone(db, monkeypatch):
     migrating.ensure_tables()
 
 
-def test_an_older_release_refuses_what_a_newer_one_has_changed(db):
+def test_older_release_refuses_newer_schema(db):
     MigrationRecorder(connection).record_applied("storage", "0999_of_a_newer_release")
     for start in (migrating.ensure_tables, migrating.check, migrating.wait_for_tables):
         with pytest.raises(migrating.TablesNewer, match=r"storage\.0999_of_a_newer_release"):

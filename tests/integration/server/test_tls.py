@@ -62,7 +62,7 @@ def old_client(ca, version):
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_a_client_is_served_encrypted(start, files, version):
+def test_client_is_served_over_tls(start, files, version):
     app = Recorder()
     trust = ssl.create_default_context(cafile=files.ca)
     trust.minimum_version = trust.maximum_version = version
@@ -96,7 +96,7 @@ def test_weak_ciphers_are_refused(start, files):
         Client(listener.port, tls=context)
 
 
-def test_a_session_is_resumed(start, trust):
+def test_tls_session_is_resumed(start, trust):
     listener = start(Recorder())
     with Client(listener.port, tls=trust) as client:
         client.ask(GET)
@@ -121,14 +121,14 @@ def test_several_requests_in_one_record_are_answered_in_order(start, trust):
     assert answers == [b"/%dabc" % number for number in range(100)]
 
 
-def test_a_request_in_many_records_arrives(start, trust):
+def test_request_split_across_tls_records_is_received(start, trust):
     app = Recorder()
     with Client(start(app).port, tls=trust) as client:
         client.send(*(bytes([byte]) for byte in GET))
         assert client.answer().status == 200
 
 
-def test_a_record_in_many_segments_arrives(start, trust):
+def test_tls_record_split_across_segments_is_received(start, trust):
     app = Recorder()
     plain, tls = record_of(start(app).port, trust)
     with plain:
@@ -183,7 +183,7 @@ def test_large_bodies_arrive_whole_in_both_directions(start, trust):
 
 
 @pytest.mark.parametrize(("offset", "length"), [(0, 3_000_000), (1234, 2_000_000), (5, 0)])
-def test_a_part_of_a_file_is_sent_encrypted(start, trust, offset, length):
+def test_file_slice_is_sent_encrypted(start, trust, offset, length):
     with tempfile.TemporaryFile() as file:
         file.write(os.urandom(3_000_000))
         file.flush()
@@ -198,7 +198,7 @@ def test_a_part_of_a_file_is_sent_encrypted(start, trust, offset, length):
                 assert client.ask(GET).body == wanted
 
 
-def test_the_body_is_called_for_when_it_is_first_read(start, trust):
+def test_100_continue_is_sent_on_first_body_read(start, trust):
     expecting = b"PUT /a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n"
     app = Recorder()
     with Client(start(app).port, tls=trust) as client:
@@ -208,7 +208,7 @@ def test_the_body_is_called_for_when_it_is_first_read(start, trust):
         assert client.ask(GET).status == 200
 
 
-def test_a_refused_client_hears_why_while_it_still_sends(start, trust):
+def test_early_response_reaches_client_that_is_still_sending(start, trust):
     app = Recorder(reads=False)
     with Client(start(app).port, tls=trust) as client:
         client.send(b"PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 30000000\r\n\r\n")
@@ -218,7 +218,7 @@ def test_a_refused_client_hears_why_while_it_still_sends(start, trust):
         assert client.is_closed()
 
 
-def test_the_end_of_an_answer_can_be_told_from_a_cut(start, trust):
+def test_server_sends_close_notify(start, trust):
     def app(environ, start_response):
         start_response("200 OK", [])
         return iter([b"a", b"b"])
@@ -234,7 +234,7 @@ def test_the_end_of_an_answer_can_be_told_from_a_cut(start, trust):
     assert data.endswith(b"\r\n\r\nab")
 
 
-def test_a_client_may_say_that_it_sends_nothing_more(start, trust):
+def test_client_close_notify_closes_connection(start, trust):
     listener = start(Recorder())
     with Client(listener.port, tls=trust) as client:
         client.send(GET)
@@ -243,7 +243,7 @@ def test_a_client_may_say_that_it_sends_nothing_more(start, trust):
     wait_until(lambda: listener.open_count() == 0, "the connection is forgotten")
 
 
-def test_plain_http_is_answered_plainly(start, trust):
+def test_plain_http_on_tls_port_gets_plaintext_response(start, trust):
     listener = start(Recorder())
     with Client(listener.port) as client:
         answer = client.ask(GET)
@@ -254,7 +254,7 @@ def test_plain_http_is_answered_plainly(start, trust):
 
 
 @pytest.mark.parametrize("is_begun", [False, True])
-def test_a_slow_handshake_is_swept(start, trust, is_begun):
+def test_stalled_handshake_times_out(start, trust, is_begun):
     listener = start(Recorder(), threads=1, head_timeout_seconds=0.2, idle_timeout_seconds=60)
     with Client(listener.port) as slow, Client(listener.port, tls=trust) as client:
         if is_begun:
@@ -266,7 +266,7 @@ def test_a_slow_handshake_is_swept(start, trust, is_begun):
         assert client.ask(GET).status == 200
 
 
-def test_a_handshake_that_drips_ends_in_time(start):
+def test_trickling_handshake_times_out(start):
     listener = start(Recorder(), head_timeout_seconds=0.3)
     started = time.monotonic()
     with Client(listener.port) as slow, contextlib.suppress(ConnectionError):
@@ -290,7 +290,7 @@ def test_handshakes_are_bounded(start, trust):
         assert client.ask(GET).status == 200
 
 
-def test_an_idle_connection_makes_way_but_not_one_inside_a_record(start, trust):
+def test_eviction_closes_idle_connection_but_spares_partial_record(start, trust):
     limits = {"connections_max": 3, "first_request_seconds": 0, "linger_seconds": 0}
     listener = start(Recorder(), threads=1, **limits)
     begun, encrypt = record_of(listener.port, trust)
@@ -304,7 +304,7 @@ def test_an_idle_connection_makes_way_but_not_one_inside_a_record(start, trust):
 
 
 @pytest.mark.parametrize("noise", [b"\x16" + bytes(300), b"\x16\x03\x01\x00\x05abcde", b"\x00"])
-def test_noise_is_turned_away(start, trust, noise):
+def test_garbage_instead_of_handshake_is_rejected(start, trust, noise):
     listener = start(Recorder())
     with Client(listener.port) as client:
         client.send(noise)
@@ -314,7 +314,7 @@ def test_noise_is_turned_away(start, trust, noise):
         assert client.ask(GET).status == 200
 
 
-def test_noise_after_a_handshake_ends_the_connection(start, trust):
+def test_garbage_after_handshake_closes_connection(start, trust):
     app = Recorder()
     listener = start(app)
     plain, encrypt = record_of(listener.port, trust)
@@ -326,7 +326,7 @@ def test_noise_after_a_handshake_ends_the_connection(start, trust):
     assert app.environs.empty()
 
 
-def test_a_client_that_reads_nothing_frees_its_thread(start, trust):
+def test_client_that_stops_reading_does_not_hold_thread(start, trust):
     closed = threading.Event()
 
     class Endless:
@@ -354,7 +354,7 @@ def served_certificate(port, trust):
         return client.socket.getpeercert(binary_form=True)
 
 
-def test_a_renewed_certificate_is_used_and_a_bad_one_is_not(servers, tmp_path):
+def test_renewed_certificate_is_used_and_a_bad_one_is_not(servers, tmp_path):
     files = certificates.make(tmp_path)
     certificate = Certificate(str(files.cert), str(files.key))
     port = servers.start(Recorder(), certificate=certificate).port
@@ -373,7 +373,7 @@ def test_a_renewed_certificate_is_used_and_a_bad_one_is_not(servers, tmp_path):
     assert served_certificate(port, anyone) == second
 
 
-def test_files_that_cannot_be_used_are_named(tmp_path, files):
+def test_invalid_certificate_files_are_named_in_error(tmp_path, files):
     with pytest.raises(SettingError, match="RS3GW_TLS_CERT=.*cannot be read"):
         Certificate(str(tmp_path / "none"), str(files.key))
     with pytest.raises(SettingError, match="RS3GW_TLS_KEY=.*cannot be read"):
@@ -424,7 +424,7 @@ def s3_of(node, **options):
     )
 
 
-def test_boto3_moves_large_objects(node):
+def test_boto3_transfers_large_objects(node):
     s3 = s3_of(node)
     s3.create_bucket(Bucket="tls-large")
     data = os.urandom(2**20) * 64
@@ -438,7 +438,7 @@ def test_boto3_moves_large_objects(node):
     assert part["Body"].read() == data[1_000_000:50_000_001]
 
 
-def test_boto3_sends_a_stream_it_cannot_seek(node):
+def test_boto3_uploads_unseekable_stream(node):
     class Stream:
         def __init__(self, pieces):
             self.pieces = pieces
@@ -452,7 +452,7 @@ def test_boto3_sends_a_stream_it_cannot_seek(node):
     assert s3.get_object(Bucket="tls-stream", Key="a")["Body"].read() == b"abc" * 1000 + b"def"
 
 
-def test_the_admin_marks_its_cookies_and_asks_for_tls(node):
+def test_admin_sets_secure_cookies_and_hsts(node):
     trust = ssl.create_default_context(cafile=node.certificate.ca)
     with urllib.request.urlopen(f"{node.url}/admin/login/", timeout=10, context=trust) as answer:
         cookie = answer.headers["Set-Cookie"]
@@ -460,7 +460,7 @@ def test_the_admin_marks_its_cookies_and_asks_for_tls(node):
         assert int(answer.headers["Strict-Transport-Security"].partition("max-age=")[2]) > 0
 
 
-def test_a_node_reads_a_renewed_certificate_at_sighup(node):
+def test_node_reads_a_renewed_certificate_at_sighup(node):
     directory = node.certificate.cert.parent
     old = {path: path.read_bytes() for path in directory.iterdir()}
     anyone = ssl._create_unverified_context()
@@ -477,7 +477,7 @@ def test_a_node_reads_a_renewed_certificate_at_sighup(node):
 
 
 @pytest.mark.parametrize("given", ["RS3GW_TLS_CERT", "RS3GW_TLS_KEY"])
-def test_a_node_does_not_start_with_half_a_certificate(files, given):
+def test_node_does_not_start_with_incomplete_certificate_settings(files, given):
     done = subprocess.run(
         [sys.executable, str(ROOT / "manage.py"), "check"],
         env=os.environ | {given: str(files.cert)},

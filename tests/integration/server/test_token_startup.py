@@ -27,7 +27,7 @@ def outside(settings, tmp_path, monkeypatch):
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_base_port(1)}"
 
 
-def test_the_web_process_is_alive_and_not_ready_while_it_waits(monkeypatch, settings):
+def test_web_process_is_live_but_not_ready_while_joining(monkeypatch, settings):
     url, answers, said = f"http://{settings.RS3GW_BIND_ADDR}", {}, []
 
     def enter(token, seeds, *, report):
@@ -46,7 +46,7 @@ def test_the_web_process_is_alive_and_not_ready_while_it_waits(monkeypatch, sett
     assert answers["/healthz/ready"] == answers["/bucket/key"] == (503, "waits for ann")
 
 
-def test_a_refused_node_does_not_start(monkeypatch):
+def test_node_with_refused_join_does_not_start(monkeypatch):
     def enter(*_, **__):
         raise TokenRefused("The token expired.")
 
@@ -55,7 +55,7 @@ def test_a_refused_node_does_not_start(monkeypatch):
         token_startup.join(None, print)
 
 
-def test_the_worker_waits_for_the_web_process(monkeypatch, settings):
+def test_worker_waits_for_the_web_process(monkeypatch, settings):
     given = join_grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
     monkeypatch.setattr(
         token_startup.clock, "sleep", lambda _: join_grant.keep(settings.RS3GW_DATA_DIR, given)
@@ -65,13 +65,13 @@ def test_the_worker_waits_for_the_web_process(monkeypatch, settings):
         token_startup.wait_for_join()
 
 
-def test_the_worker_gives_up_after_a_while(monkeypatch):
+def test_worker_times_out_waiting_for_join(monkeypatch):
     monkeypatch.setattr(token_startup, "WORKER_WAIT_SECONDS_MAX", -1)
 
     with pytest.raises(token_startup.NotJoined, match="has not joined"):
         token_startup.wait_for_join()
 
 
-def test_nothing_is_made_for_a_node_that_is_outside():
+def test_first_start_raises_before_node_has_joined():
     with pytest.raises(token_startup.NotJoined):
         first_start.prepare()

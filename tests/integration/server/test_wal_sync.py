@@ -33,7 +33,7 @@ def count():
     return ClockShard.objects.get().seq
 
 
-def test_commits_go_on_during_a_sync_and_all_else_waits(monkeypatch, servers):
+def test_commits_continue_during_sync_while_external_effects_wait(monkeypatch, servers):
     is_synced = threading.Event()
     monkeypatch.setattr(os, "fdatasync", lambda _: is_synced.wait(60))
     peer = PeerClient(f"127.0.0.1:{servers.start(Recorder()).port}", scope="s", secret="s" * 32)
@@ -50,7 +50,7 @@ def test_commits_go_on_during_a_sync_and_all_else_waits(monkeypatch, servers):
     assert [future.exception() for future in waiting] == [None] * 4
 
 
-def test_after_a_failed_sync_nothing_is_committed_until_the_log_is_written_again(monkeypatch):
+def test_failed_sync_blocks_commits_until_wal_is_rewritten(monkeypatch):
     def fail(_):
         raise OSError(errno.EIO, "Input/output error")
 

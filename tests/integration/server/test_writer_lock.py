@@ -8,9 +8,7 @@ from django.db.utils import ConnectionHandler
 from rs3gw.common.environment.database_url import database_of
 
 
-def test_a_write_with_returning_is_committed_before_its_rows_are_fetched(
-    tmp_path, django_db_blocker
-):
+def test_write_with_returning_is_committed_before_its_rows_are_fetched(tmp_path, django_db_blocker):
     found = database_of(f"sqlite:///{tmp_path}/own", connections_max=2)
     with (
         django_db_blocker.unblock(),

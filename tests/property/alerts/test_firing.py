@@ -83,7 +83,7 @@ def as_described(rule, values):
 
 
 @given(RULES, VALUES)
-def test_what_happens_is_what_is_described_and_what_the_preview_tells(rule, values):
+def test_notifications_match_reference_model_and_preview(rule, values):
     rule = replace(rule, repeat_seconds=0.0)
     expected = as_described(rule, values)
     taken = [(now, step.notification, step.standing.since) for now, step in live(rule, values)]
@@ -97,9 +97,7 @@ def test_what_happens_is_what_is_described_and_what_the_preview_tells(rule, valu
 
 
 @given(RULES, VALUES, st.sets(st.integers(0, 60)))
-def test_people_hear_once_of_a_beginning_and_of_an_end_and_in_between_by_the_clock(
-    rule, values, muted
-):
+def test_alert_fires_and_resolves_once_and_repeats_at_interval(rule, values, muted):
     last, at = None, 0.0
     for now, step in live(rule, values, muted=muted):
         if step.notification is None:
@@ -115,7 +113,7 @@ def test_people_hear_once_of_a_beginning_and_of_an_end_and_in_between_by_the_clo
 
 
 @given(RULES, VALUES)
-def test_every_message_has_a_name_of_its_own_that_comes_again_after_a_restart(rule, values):
+def test_message_ids_are_unique_and_stable_across_restart(rule, values):
     once, again = (
         [message_id("ops", step) for _, step in live(rule, values) if step.notification]
         for _ in range(2)
@@ -125,7 +123,7 @@ def test_every_message_has_a_name_of_its_own_that_comes_again_after_a_restart(ru
 
 
 @given(RULES, VALUES)
-def test_a_higher_threshold_never_fires_for_longer(rule, values):
+def test_higher_threshold_never_fires_for_longer(rule, values):
     def seconds(threshold):
         now = START + len(values) * TICK
         found = episodes(
@@ -137,7 +135,7 @@ def test_a_higher_threshold_never_fires_for_longer(rule, values):
 
 
 @given(st.sampled_from(sorted(MEASURES)), st.floats(0, 1e12), st.floats(0, 1e12))
-def test_a_rounded_value_is_never_higher_and_keeps_the_order(name, one, other):
+def test_rounding_never_increases_value_and_preserves_order(name, one, other):
     measure = MEASURES[name]
     less, more = sorted([one, other])
     assert 0 <= rounded(measure, less) <= less

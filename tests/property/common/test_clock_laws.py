@@ -21,7 +21,7 @@ def test_merge_is_a_join(a, b, c):
 
 
 @given(clocks, clocks, clocks)
-def test_merge_is_the_least_clock_above_both(a, b, c):
+def test_merge_is_least_upper_bound(a, b, c):
     if c.dominates(a) and c.dominates(b):
         assert c.dominates(a.merge(b))
 
@@ -42,26 +42,26 @@ def test_compare_agrees_with_the_set_of_events_seen(a, b):
 
 
 @given(clocks, clocks)
-def test_equal_clocks_are_equal_keys(a, b):
+def test_equal_clocks_are_equal_as_dict_keys(a, b):
     assert (a.compare(b) == Causality.EQUAL) == (a == b)
     if a == b:
         assert hash(a) == hash(b)
 
 
 @given(clocks, st.integers(1, 4))
-def test_increment_is_a_step_of_one_writer(clock, actor):
+def test_increment_advances_one_writer_by_one(clock, actor):
     after = clock.increment(actor)
     assert after.compare(clock) == Causality.AFTER
     assert after[actor] == clock.get(actor, 0) + 1
 
 
 @given(clocks)
-def test_a_clock_survives_json(clock):
+def test_clock_round_trips_through_json(clock):
     assert VectorClock.from_json(clock.to_json()) == clock
 
 
 @given(stamps, stamps, times_ms)
-def test_hybrid_time_only_grows(last, remote, now_ms):
+def test_hybrid_time_is_monotonic(last, remote, now_ms):
     assert hlc.tick(last, now_ms) > last
     assert hlc.tick(last, now_ms) >= hlc.pack(now_ms)
     observed = hlc.observe(last, remote, now_ms)
@@ -82,5 +82,5 @@ def test_drift_is_the_distance_in_milliseconds(remote_ms, now_ms):
 
 
 @given(st.dictionaries(st.integers(), st.integers(1)).map(VectorClock))
-def test_a_clock_is_written_like_all_json_of_the_index(clock):
+def test_clock_text_matches_canonical_json_of_index(clock):
     assert clock.to_text() == row_sums.dump(clock.to_json())

@@ -76,7 +76,7 @@ CURRENT = documents().map(region_of)
 
 @settings(max_examples=50)
 @given(CURRENT, WANTED)
-def test_a_plan_with_pruning_leads_to_what_the_document_says(current, wanted):
+def test_plan_with_prune_converges_to_document(current, wanted):
     plan = make_plan(current, wanted, KINDS, is_pruning=True)
     after = with_changes(current, plan.changes)
 
@@ -94,7 +94,7 @@ def test_a_plan_with_pruning_leads_to_what_the_document_says(current, wanted):
 
 @settings(max_examples=50)
 @given(CURRENT, WANTED, st.sampled_from(["people", "places", "ways"]))
-def test_without_pruning_nothing_goes_and_a_section_that_is_left_out_stays(current, wanted, left):
+def test_plan_without_prune_deletes_nothing_and_keeps_omitted_sections(current, wanted, left):
     del wanted[left]
     # What the other sections refer to may be in the one that is left out.
     people = {name: {**PEOPLE.defaults_of(name), "account": USERS.get(name, name)} for name in ALL}
@@ -111,7 +111,7 @@ def test_without_pruning_nothing_goes_and_a_section_that_is_left_out_stays(curre
 
 @settings(max_examples=50)
 @given(CURRENT, WANTED)
-def test_nothing_ever_refers_to_what_is_not_there(current, wanted):
+def test_plan_never_leaves_dangling_references(current, wanted):
     for change in make_plan(current, wanted, KINDS, is_pruning=True).changes:
         current = with_changes(current, [change])
         for kind in KINDS:
@@ -121,7 +121,7 @@ def test_nothing_ever_refers_to_what_is_not_there(current, wanted):
 
 @settings(max_examples=50)
 @given(CURRENT)
-def test_a_document_that_was_written_changes_nothing(current):
+def test_exported_document_yields_empty_plan(current):
     written = write_document(current, KINDS)
 
     assert make_plan(current, read_document(written, KINDS), KINDS, is_pruning=True).changes == ()

@@ -19,14 +19,14 @@ VALUES = st.recursive(
 
 
 @given(VALUES)
-def test_what_was_written_is_read_the_same_here_and_by_others(value):
+def test_written_yaml_parses_the_same_in_other_parsers(value):
     text = write_yaml(value)
 
     assert read_yaml(text) == value
     assert yaml.safe_load(text) == value
 
 
-def test_words_without_quotes_are_read_as_json_would():
+def test_unquoted_scalars_follow_json_rules():
     text = "{a: no, b: 2012-10-17, c: 22:00, d: 012, e: true, f: , g: 1.5, h: -3, i: 1e3}"
     wanted = {"a": "no", "b": "2012-10-17", "c": "22:00", "d": "012", "e": True, "f": None}
 
@@ -47,6 +47,6 @@ def test_words_without_quotes_are_read_as_json_would():
         ("a" * (TEXT_CHARS_MAX + 1), "at most"),
     ],
 )
-def test_what_is_hostile_or_unclear_is_refused(text, reason):
+def test_malicious_or_ambiguous_yaml_is_refused(text, reason):
     with pytest.raises(BadConfiguration, match=reason.replace("[", r"\[")):
         read_yaml(text)

@@ -31,7 +31,7 @@ def written(sha256=SHA256, body=BODY):
     return [*parts, *writer.body(sha256, [body[:5], body[5:]]), writer.end()]
 
 
-def test_what_is_written_is_read_in_pieces_of_any_size():
+def test_records_round_trip_with_any_read_size():
     data, taker = b"".join(written()), Taker()
     totals = read((data[i : i + 7] for i in range(0, len(data), 7)), taker)
     assert (taker.rows, taker.bodies) == ([[1], [None]], {SHA256: BODY})
@@ -39,14 +39,14 @@ def test_what_is_written_is_read_in_pieces_of_any_size():
 
 
 @pytest.mark.parametrize("name", ["../../etc/cron.d/evil", "/etc/passwd", SHA256[:-1], "a/../b"])
-def test_a_body_is_named_by_its_hash_and_by_no_path(name):
+def test_body_name_must_be_hash_and_not_path(name):
     taker = Taker()
     with pytest.raises(BackupBroken, match="not a SHA-256 hash"):
         read(written(sha256=name), taker)
     assert taker.bodies == {}
 
 
-def test_parts_that_are_missing_moved_or_too_large_are_noticed():
+def test_missing_reordered_or_oversized_parts_are_detected():
     parts = written()
     for wrong in (
         parts[:-1],

@@ -36,7 +36,7 @@ def test_sizes_have_units(monkeypatch, text, size_bytes):
         lambda: env.envstr("RS3GW_X", pattern=r"\d+"),
     ],
 )
-def test_a_bad_value_names_the_variable_the_value_and_what_is_allowed(monkeypatch, read):
+def test_invalid_value_error_names_variable_value_and_allowed_values(monkeypatch, read):
     monkeypatch.setenv("RS3GW_X", "nonsense")
     with pytest.raises(SettingError) as caught:
         read()
@@ -45,33 +45,33 @@ def test_a_bad_value_names_the_variable_the_value_and_what_is_allowed(monkeypatc
     assert "must" in caught.value.message
 
 
-def test_a_number_outside_its_range_is_refused(monkeypatch):
+def test_number_outside_its_range_is_refused(monkeypatch):
     monkeypatch.setenv("RS3GW_X", "10")
     with pytest.raises(SettingError, match="from 0 to 9"):
         env.envint("RS3GW_X", 1, minimum=0, maximum=9)
 
 
-def test_a_short_secret_is_refused_without_being_shown(monkeypatch):
+def test_short_secret_is_refused_without_being_shown(monkeypatch):
     monkeypatch.setenv("RS3GW_X", "hunter2")
     with pytest.raises(SettingError) as caught:
         env.envsecret("RS3GW_X", bytes_min=16)
     assert "hunter2" not in caught.value.message
 
 
-def test_a_secret_can_come_from_a_file(monkeypatch, tmp_path):
+def test_secret_can_come_from_a_file(monkeypatch, tmp_path):
     file = tmp_path / "secret"
     file.write_text("a-secret-of-sixteen-or-more\n")
     monkeypatch.setenv("RS3GW_X_FILE", str(file))
     assert env.envsecret("RS3GW_X") == "a-secret-of-sixteen-or-more"
 
 
-def test_a_missing_file_stops_the_start(monkeypatch, tmp_path):
+def test_missing_file_stops_the_start(monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_X_FILE", str(tmp_path / "nowhere"))
     with pytest.raises(SettingError, match="RS3GW_X_FILE"):
         env.envsecret("RS3GW_X")
 
 
-def test_a_value_and_a_file_together_are_refused(monkeypatch, tmp_path):
+def test_value_and_a_file_together_are_refused(monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_X", "one")
     monkeypatch.setenv("RS3GW_X_FILE", str(tmp_path / "two"))
     with pytest.raises(SettingError, match="not both"):
@@ -91,8 +91,6 @@ def test_a_value_and_a_file_together_are_refused(monkeypatch, tmp_path):
         (env.envint, "RS3GW_X", "100,000", 100_000),
     ],
 )
-def test_settings_take_what_the_admin_takes_and_what_was_released(
-    monkeypatch, read, name, text, value
-):
+def test_settings_accept_admin_formats_and_released_formats(monkeypatch, read, name, text, value):
     monkeypatch.setenv(name, text)
     assert read(name, 1, minimum=0, maximum=2**40) == value

@@ -36,7 +36,7 @@ SAVED = {
         ("A=", ""),
     ],
 )
-def test_a_line_means_what_was_typed(line, value):
+def test_env_file_line_is_parsed_verbatim(line, value):
     assert env_file.parse(f"# comment\n\n{line}\nB=1") == {"A": value, "B": "1"}
 
 
@@ -51,20 +51,20 @@ def test_a_line_means_what_was_typed(line, value):
         ('A="first', "A_FILE"),
     ],
 )
-def test_a_line_that_may_mean_something_else_is_refused(line, advice):
+def test_ambiguous_line_is_refused(line, advice):
     with pytest.raises(ValueError, match="line 2") as refused:
         env_file.parse(f"B=1\n{line}\n")
     assert advice in str(refused.value)
 
 
-def test_what_the_environment_has_stays():
+def test_environment_takes_precedence_over_file():
     environment = {"A": "set", "B_FILE": "/b", "C": ""}
     env_file.add({"A_FILE": "/a", "B": "b", "C": "c", "D": "d"}, environment)
     assert environment == {"A": "set", "B_FILE": "/b", "C": "", "D": "d"}
 
 
 @pytest.mark.parametrize("editor", SAVED)
-def test_a_secret_is_the_same_whatever_saved_it(editor, tmp_path, monkeypatch):
+def test_secret_is_same_regardless_of_editor_encoding(editor, tmp_path, monkeypatch):
     file = tmp_path / "secret"
     file.write_bytes(SAVED[editor])
     monkeypatch.setenv("RS3GW_TRIED_FILE", str(file))
@@ -73,7 +73,7 @@ def test_a_secret_is_the_same_whatever_saved_it(editor, tmp_path, monkeypatch):
     assert keys.read_key(str(file), "").secret == SECRET
 
 
-def test_backups_open_whose_key_had_a_byte_order_mark(tmp_path):
+def test_backup_whose_key_had_byte_order_mark_still_decrypts(tmp_path):
     """Releases before 0.2 took the mark for a part of the key."""
     file = tmp_path / "key"
     file.write_bytes(SAVED["notepad"])
@@ -98,7 +98,7 @@ def run(folder, *words, **variables):
     )
 
 
-def test_commands_read_the_file(tmp_path):
+def test_commands_read_env_file(tmp_path):
     (tmp_path / "rs3gw.env").write_bytes(
         b"\xef\xbb\xbfRS3GW_OIDC_NAME=pa$$word\r\nRS3GW_REGION=eu-west-1\r\n"
         b"RS3GW_SECRET_KEY=0123456789abcdef0123456789abcdef\r\n"
@@ -108,7 +108,7 @@ def test_commands_read_the_file(tmp_path):
     assert shown.stdout.splitlines()[-1] == "pa$$word us-east-1", shown.stderr
 
 
-def test_a_file_that_cannot_be_read_stops_the_start_in_one_line(tmp_path):
+def test_unreadable_file_stops_startup_with_one_line_error(tmp_path):
     (tmp_path / "rs3gw.env").write_text("RS3GW_REGION=eu-west-1\nhello\n")
     refused = run(tmp_path, "check", RS3GW_ENV_FILE="rs3gw.env")
     assert refused.returncode == 1

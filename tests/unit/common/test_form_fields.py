@@ -54,7 +54,7 @@ def test_unclear_text_is_refused_with_an_example(field, hint, texts):
             field().clean(text)
 
 
-def test_a_moment_is_read_in_the_zone_beside_it():
+def test_datetime_is_parsed_in_selected_time_zone():
     class Form(forms.Form):
         at = fields.MomentField()
 
@@ -66,7 +66,7 @@ def test_a_moment_is_read_in_the_zone_beside_it():
 
 
 @given(st.integers(0, 2**40))
-def test_a_form_reads_back_what_it_shows(amount):
+def test_displayed_value_round_trips_through_form(amount):
     for field in (fields.CountField(), fields.SizeField(), fields.RateField()):
         assert field.clean(field.prepare_value(amount)) == amount
     for field in (fields.NumberField(), fields.DurationField()):
@@ -74,7 +74,7 @@ def test_a_form_reads_back_what_it_shows(amount):
 
 
 @given(st.text("0123456789.,:/- hmapinGB²٣\0"))
-def test_no_text_breaks_a_field(text):
+def test_arbitrary_text_never_crashes_field(text):
     for field in fields.TypedField.__subclasses__():
         with suppress(forms.ValidationError):
             field().clean(text)

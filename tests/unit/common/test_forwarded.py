@@ -17,7 +17,7 @@ def seen(peer=PROXY, trusted=TRUSTED, **headers):
     return client_of(environ, trusted)
 
 
-def test_a_client_that_is_no_trusted_proxy_speaks_for_itself_only():
+def test_forwarded_headers_from_untrusted_client_are_ignored():
     said = {
         "x_forwarded_for": "10.1.1.1",
         "x_forwarded_proto": "https",
@@ -56,22 +56,22 @@ def test_a_client_that_is_no_trusted_proxy_speaks_for_itself_only():
         ({"forwarded": "for=198.51.100.1", "x_forwarded_for": "192.0.2.1"}, ("192.0.2.1", "http")),
     ],
 )
-def test_the_word_of_a_trusted_proxy_counts(headers, client):
+def test_forwarded_headers_from_trusted_proxy_are_used(headers, client):
     found = seen(**headers)
     assert (found.address, found.scheme) == client
 
 
-def test_the_host_is_the_one_that_the_client_asked_for():
+def test_host_is_the_one_requested_by_client():
     assert seen(x_forwarded_host="s3.example.com").host == "s3.example.com"
     assert seen(forwarded='host="s3.example.com:444"').host == "s3.example.com:444"
 
 
 @given(st.text(), st.text())
-def test_no_header_is_too_odd(first, second):
+def test_malformed_forwarded_header_never_raises(first, second):
     assert seen(forwarded=first).scheme in ("http", "https")
     assert seen(x_forwarded_for=first, x_forwarded_proto=second).scheme in ("http", "https")
 
 
-def test_a_proxy_is_an_address_or_a_network():
+def test_trusted_proxy_can_be_address_or_network():
     with pytest.raises(SettingError, match="proxy.example.com"):
         networks("RS3GW_TRUSTED_PROXIES", ["proxy.example.com"])

@@ -42,7 +42,7 @@ def _settings(data_dir, **more):
     return (done.stdout or done.stderr).strip().splitlines()[-1]
 
 
-def test_it_is_kept_for_the_owner_alone_and_opened_with_the_same_key(tmp_path, given):
+def test_grant_file_is_owner_only_and_decrypts_with_same_key(tmp_path, given):
     assert join_grant.is_kept(tmp_path)
     found = join_grant.load(tmp_path)
 
@@ -53,32 +53,32 @@ def test_it_is_kept_for_the_owner_alone_and_opened_with_the_same_key(tmp_path, g
         found.secret("other" * 10)
 
 
-def test_a_node_that_never_joined_by_a_token_has_none(tmp_path):
+def test_node_not_joined_by_token_has_no_grant(tmp_path):
     assert join_grant.load(tmp_path) is None
     assert not join_grant.is_kept(tmp_path)
 
 
-def test_a_damaged_file_stops_the_start(tmp_path):
+def test_corrupt_grant_file_stops_startup(tmp_path):
     (tmp_path / join_grant.FILE_NAME).write_text("{}")
 
     with pytest.raises(SettingError, match="cannot be read"):
         join_grant.load(tmp_path)
 
 
-def test_a_node_that_was_let_in_needs_no_further_settings(tmp_path, given):
+def test_joined_node_needs_no_further_settings(tmp_path, given):
     assert _settings(tmp_path, RS3GW_REGION="eu-west-1") == f"True {SECRET} ['node-2:9001']"
 
 
-def test_what_the_environment_says_goes_first(tmp_path, given):
+def test_environment_takes_precedence_over_grant(tmp_path, given):
     more = {"RS3GW_CLUSTER_SECRET": "e" * 40, "RS3GW_CLUSTER_SEED_NODES": "node-3:9001"}
 
     assert _settings(tmp_path, **more) == f"True {'e' * 40} ['node-3:9001']"
 
 
-def test_another_region_than_the_joined_one_stops_the_start(tmp_path, given):
+def test_region_different_from_grant_stops_startup(tmp_path, given):
     assert "has joined the region eu-west-1" in _settings(tmp_path)
 
 
-def test_cluster_mode_without_a_secret_names_both_ways_in(tmp_path):
+def test_cluster_mode_without_secret_names_both_ways_to_join(tmp_path):
     assert "`rs3gw join` here" in _settings(tmp_path, RS3GW_CLUSTER_ENABLED="true")
     assert _settings(tmp_path, RS3GW_JOIN_TOKEN="t" * 60) == "True  []"

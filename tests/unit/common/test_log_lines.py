@@ -45,7 +45,7 @@ def as_text(made):
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_whatever_is_logged_is_one_json_object(text):
+def test_every_record_is_one_json_object(text):
     line = as_json(record("asked for %s", text, key=text))
     wanted = text.replace("\ud800", "\ufffd")
     assert line["message"] == f"asked for {wanted}"
@@ -54,14 +54,14 @@ def test_whatever_is_logged_is_one_json_object(text):
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_whatever_is_logged_begins_one_line_for_people(text):
+def test_every_text_record_starts_exactly_one_line(text):
     first, *others = as_text(record("asked for %s", text, key=text)).split("\n")
     assert first.startswith("INFO asked for ")
     assert all(line.startswith("    ") for line in others)
     assert all(c.isprintable() for c in first + "".join(others))
 
 
-def test_a_field_for_people_cannot_pretend_to_be_another():
+def test_text_log_field_cannot_forge_another_field():
     line = as_text(record("done", key="a status=200", count=2, dots=["7.1-3", "8.1"]))
     assert line == 'INFO done key="a status=200" count=2 dots=7.1-3,8.1'
 
@@ -78,7 +78,7 @@ def test_a_field_for_people_cannot_pretend_to_be_another():
         ("cannot connect to redis://:sesame@broker:6379/0", "sesame"),
     ],
 )
-def test_secrets_are_blotted_out(text, secret):
+def test_secrets_are_redacted(text, secret):
     try:
         raise ValueError(text)
     except ValueError:
@@ -88,7 +88,7 @@ def test_secrets_are_blotted_out(text, secret):
         assert secret not in line
 
 
-def test_a_line_says_for_which_request_it_is():
+def test_log_line_includes_request_id():
     ids = request_ids.begin()
     line = as_json(record("done"))
     assert (line["request_id"], line["trace_id"]) == (ids.request_id, ids.trace_id)
@@ -97,13 +97,13 @@ def test_a_line_says_for_which_request_it_is():
     assert "request_id" not in as_json(record("done"))
 
 
-def test_the_time_is_utc_with_milliseconds():
+def test_time_is_utc_with_milliseconds():
     made = record("done")
     made.created = 1_797_503_400.25
     assert as_json(made)["time"] == "2026-12-17T10:30:00.250Z"
 
 
-def test_a_long_traceback_keeps_its_end():
+def test_long_traceback_keeps_its_end():
     try:
         raise ValueError("x" * 100_000 + " the end")
     except ValueError:

@@ -17,7 +17,7 @@ def _no_request():
     request_ids.end()
 
 
-def test_a_sound_trace_of_a_client_goes_on_under_an_id_of_ours():
+def test_valid_traceparent_is_continued_with_new_request_id():
     ids = request_ids.begin(f"00-{TRACE}-{SPAN}-01")
     assert ids.trace_id == TRACE
     assert ids.request_id != SPAN.upper()
@@ -39,7 +39,7 @@ def test_a_sound_trace_of_a_client_goes_on_under_an_id_of_ours():
         f"00-{TRACE}-{SPAN}-01," * 1000,
     ],
 )
-def test_anything_else_begins_a_new_trace(text):
+def test_invalid_traceparent_starts_new_trace(text):
     ids = request_ids.begin(text)
     assert ids.trace_id != TRACE
     assert ids.trace_id.endswith(ids.request_id.lower())
@@ -47,7 +47,7 @@ def test_anything_else_begins_a_new_trace(text):
     assert request_ids.current() == ids
 
 
-def test_another_node_goes_on_with_the_request():
+def test_request_ids_propagate_to_another_node():
     ids = request_ids.begin(f"00-{TRACE}-{SPAN}-01")
     told = request_ids.trace_parent()
     request_ids.begin()
@@ -65,7 +65,7 @@ def test_each_batch_of_a_task_has_its_own_id_in_one_trace():
 
 
 @pytest.mark.parametrize("parent", ["", f"00-{TRACE}-{SPAN}-01"])
-def test_an_event_names_its_request(parent):
+def test_event_carries_its_request_id(parent):
     ids = request_ids.begin(parent)
     event_id = request_ids.new_event_id()
     assert str(UUID(event_id)) == event_id
@@ -73,6 +73,6 @@ def test_an_event_names_its_request(parent):
     assert request_ids.trace_of(event_id) == ("" if parent else ids.trace_id)
 
 
-def test_events_of_no_request_have_ids_of_their_own():
+def test_events_outside_request_get_new_ids():
     assert request_ids.trace_parent() == ""
     assert request_ids.new_event_id() != request_ids.new_event_id()

@@ -26,12 +26,12 @@ def verify(headers, *, method="POST", target="/_cluster/events?x=1", secret=SECR
     )
 
 
-def test_a_signed_request_is_proven():
+def test_signed_request_is_verified():
     assert verify(request_signing.sign(REQUEST, SECRET)) == REQUEST
 
 
 @pytest.mark.parametrize("name", request_signing.HEADERS)
-def test_a_changed_or_missing_header_is_refused(name):
+def test_changed_or_missing_header_is_refused(name):
     headers = request_signing.sign(REQUEST, SECRET)
     for other in "#é":
         with pytest.raises(SignatureError):
@@ -43,12 +43,12 @@ def test_a_changed_or_missing_header_is_refused(name):
 @pytest.mark.parametrize(
     "change", [{"method": "PUT"}, {"target": "/_cluster/leave"}, {"secret": "t" * 40}]
 )
-def test_a_signature_holds_for_one_method_target_and_secret(change):
+def test_signature_is_bound_to_method_target_and_secret(change):
     with pytest.raises(SignatureError):
         verify(request_signing.sign(REQUEST, SECRET), **change)
 
 
-def test_a_node_cannot_sign_for_another():
+def test_node_cannot_sign_for_another():
     forged = dataclasses.replace(REQUEST, node_id="node-2")
     headers = request_signing.sign(REQUEST, SECRET) | {request_signing.HEADER_NODE: forged.node_id}
     with pytest.raises(SignatureError):
@@ -56,31 +56,31 @@ def test_a_node_cannot_sign_for_another():
 
 
 @pytest.mark.parametrize("drift_seconds", [-301, 301])
-def test_a_request_outside_the_window_is_refused(drift_seconds):
+def test_request_outside_time_window_is_refused(drift_seconds):
     with pytest.raises(SignatureError, match="clock"):
         verify(request_signing.sign(REQUEST, SECRET), now=NOW + drift_seconds)
 
 
-def test_no_secret_proves_nothing():
+def test_empty_secret_is_refused():
     with pytest.raises(SignatureError):
         verify(request_signing.sign(REQUEST, SECRET), secret="")
 
 
-def test_a_nonce_is_good_once():
+def test_replayed_nonce_is_refused():
     nonces = request_signing.NonceCache()
     assert nonces.use("a", now=NOW)
     assert not nonces.use("a", now=NOW + request_signing.WINDOW_SECONDS)
     assert nonces.use("b", now=NOW)
 
 
-def test_a_nonce_is_remembered_while_its_request_would_be_accepted():
+def test_nonce_is_remembered_while_its_request_would_be_accepted():
     nonces = request_signing.NonceCache()
     nonces.use("first", now=NOW)
     nonces.use("late", now=NOW + 599)
     assert not nonces.use("late", now=NOW + 599 + request_signing.WINDOW_SECONDS)
 
 
-def test_the_writer_id_and_epoch_are_proven_too():
+def test_signature_covers_writer_id_and_epoch():
     named = dataclasses.replace(REQUEST, actor=256, epoch=3)
 
     assert verify(request_signing.sign(named, SECRET)) == named
@@ -95,14 +95,14 @@ def test_the_writer_id_and_epoch_are_proven_too():
         (request_signing.HEADER_ACTOR, "a few"),
     ],
 )
-def test_a_writer_id_that_was_changed_on_the_way_is_refused(name, value):
+def test_tampered_writer_id_is_refused(name, value):
     headers = request_signing.sign(dataclasses.replace(REQUEST, actor=256, epoch=3), SECRET)
 
     with pytest.raises(SignatureError):
         verify(headers | {name: value})
 
 
-def test_an_earlier_version_understands_a_request_that_names_its_writer_id():
+def test_older_version_verifies_request_with_writer_id():
     added = {
         request_signing.HEADER_ACTOR,
         request_signing.HEADER_EPOCH,

@@ -47,14 +47,14 @@ def collector():
     server.server_close()
 
 
-def test_without_a_collector_nothing_is_imported(monkeypatch):
+def test_tracing_sdk_is_not_imported_without_collector(monkeypatch):
     monkeypatch.setattr(spans, "import_string", pytest.fail)
     request_ids.begin()
     spans.of_request("S3 PutObject", 200, clock.monotonic(), {})
     assert spans.exporter() is None
 
 
-def test_a_node_without_the_sdk_says_what_to_install(monkeypatch, caplog):
+def test_node_without_the_sdk_says_what_to_install(monkeypatch, caplog):
     def missing(_):
         raise ImportError("No module named 'opentelemetry'")
 
@@ -64,7 +64,7 @@ def test_a_node_without_the_sdk_says_what_to_install(monkeypatch, caplog):
     assert "Install opentelemetry-sdk" in caplog.text
 
 
-def test_a_collector_sees_a_request_its_delivery_and_its_arrival(monkeypatch, collector):
+def test_collector_receives_request_delivery_and_apply_spans(monkeypatch, collector):
     monkeypatch.setenv(spans.ENDPOINTS[0], f"http://127.0.0.1:{collector.server_port}")
     identity.ensure()
     started = clock.monotonic() - 1.5

@@ -28,7 +28,7 @@ def _forgotten():
     process_state.reset()
 
 
-def test_the_first_signal_asks_and_the_second_insists():
+def test_first_signal_requests_stop_and_second_forces_it():
     signals = StopSignals()
 
     signals.receive()
@@ -37,12 +37,12 @@ def test_the_first_signal_asks_and_the_second_insists():
     assert signals.forced.is_set()
 
 
-def test_the_whole_process_knows_that_it_stops():
+def test_stop_flag_is_process_wide():
     assert not stopping.is_stopping()
     stopping.begin()
     assert stopping.is_stopping()
 
 
-def test_a_signal_that_another_thread_gets_is_heard():
+def test_signal_delivered_to_another_thread_is_handled():
     command = [sys.executable, "-c", SIGNAL_TO_ANOTHER_THREAD]
     assert subprocess.run(command, timeout=60, check=False).returncode == 0

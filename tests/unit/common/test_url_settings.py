@@ -19,7 +19,7 @@ from rs3gw.common.errors import SettingError
         (urls.issuer, "https://id/realm/.well-known/openid-configuration", "https://id/realm"),
     ],
 )
-def test_a_url_gets_the_form_that_clients_send(read, given, expected):
+def test_url_is_normalized_to_form_that_clients_send(read, given, expected):
     assert read("NAME", given) == expected
 
 
@@ -39,7 +39,7 @@ def test_a_url_gets_the_form_that_clients_send(read, given, expected):
         (urls.check_redis, "redis://:open/sesame@host/0", "write / as %2F"),
     ],
 )
-def test_a_url_that_cannot_work_is_refused_without_its_password(read, given, advice):
+def test_invalid_url_is_refused_without_revealing_password(read, given, advice):
     with pytest.raises(SettingError) as refused:
         read("NAME", given)
     assert advice in refused.value.message
@@ -55,7 +55,7 @@ def test_a_url_that_cannot_work_is_refused_without_its_password(read, given, adv
         "app:sesame@db:5432/rs3gw",
     ],
 )
-def test_a_broken_database_url_is_refused_without_its_password(url):
+def test_invalid_database_url_is_refused_without_revealing_password(url):
     with pytest.raises(SettingError, match="RS3GW_DATABASE_URL") as refused:
         database_of(url, connections_max=2)
     assert "sesame" not in refused.value.message

@@ -19,7 +19,7 @@ from rs3gw.console.visible_text import shown
         ("", ""),
     ],
 )
-def test_what_is_invisible_has_a_mark(text, seen):
+def test_invisible_characters_are_marked(text, seen):
     html = shown(text)
     assert html.startswith("<bdi>") and html.endswith("</bdi>")
     marked = re.sub(r'<mark class="odd" title="[^"]*">([^<]*)</mark>', r"[\1]", html[5:-6])

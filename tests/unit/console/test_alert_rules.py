@@ -25,7 +25,7 @@ ONLY_PROMETHEUS = {
 SECONDS = {"m": 60, "h": 3600, "d": 86_400}
 
 
-def test_prometheus_has_the_same_rules():
+def test_builtin_rules_match_prometheus_rules():
     theirs = {rule["alert"]: rule for rule in alerts()}
     assert [rule.name for rule in DEFAULTS] == [n for n in theirs if n not in ONLY_PROMETHEUS]
     for rule in DEFAULTS:
@@ -53,7 +53,7 @@ def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
     return decide(known, now)
 
 
-def test_one_of_the_living_speaks_of_a_dead_node_and_the_next_one_knows_it():
+def test_one_live_node_reports_dead_node_and_successor_does_not_repeat():
     assert steps_of("node-2", ["node-1", "node-2"]) == []
     [step] = steps_of("node-1", ["node-1", "node-2"])
     assert (step.notification, step.standing.about) == (Notification.FIRES, "node-3")
@@ -61,7 +61,7 @@ def test_one_of_the_living_speaks_of_a_dead_node_and_the_next_one_knows_it():
     assert steps_of("node-2", ["node-2"], standings=[step.standing], now=1300.0) == []
 
 
-def test_what_nobody_stands_for_any_more_ends_without_a_word():
+def test_alert_of_removed_node_ends_without_notification():
     gone = Standing(rule="Rs3gwDiskFull", node="node-9", since=1.0, told_at=1.0)
     steps = steps_of("node-1", ["node-1"], standings=[gone])
     assert [
@@ -69,7 +69,7 @@ def test_what_nobody_stands_for_any_more_ends_without_a_word():
     ] == [(None, "node-9")]
 
 
-def test_a_mail_server_is_read_from_its_address_and_gets_no_password_in_clear():
+def test_smtp_url_is_parsed_and_password_requires_tls():
     server = mail_server("smtps://olga%40x@mail.example.com", password="pw", sender="a@b")
     assert (server.host, server.port, server.user) == ("mail.example.com", 465, "olga@x")
     assert "pw" not in repr(server)

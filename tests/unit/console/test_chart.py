@@ -17,7 +17,7 @@ def share(text):
     return float(text[:-1])
 
 
-def test_a_slower_link_is_drawn_higher_and_a_gap_interrupts_its_line():
+def test_higher_lag_is_drawn_higher_and_gap_breaks_line():
     drawn = chart(quick=[0.2, 0.2, 0.2, 0.2], slow=[90, 90, None, 90])
     quick, slow = drawn.lines
     assert slow.path.count("M") == 2 and quick.path.count("M") == 1
@@ -26,16 +26,16 @@ def test_a_slower_link_is_drawn_higher_and_a_gap_interrupts_its_line():
     assert slow.latest == "2 min"
 
 
-def test_the_target_stands_between_its_neighbours_on_the_scale():
+def test_target_line_is_placed_correctly_on_scale():
     drawn = chart(one=[0.5, 600])
     at = {mark.text: share(mark.at) for mark in drawn.heights}
     assert at["2 min" if "2 min" in at else "60 s"] < share(drawn.target.at) < at["1.0 s"]
 
 
-def test_each_step_tells_its_time_and_values():
+def test_each_chart_step_shows_time_and_values():
     moment = chart(one=[3, None]).moments[0]
     assert moment.text == "13:00 UTC\none: 3.0 s"
 
 
-def test_what_was_never_measured_has_no_line():
+def test_link_without_samples_has_no_line():
     assert chart(one=[None, None]).lines[0].path == ""

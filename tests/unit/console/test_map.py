@@ -29,7 +29,7 @@ def overlap(one, other):
 
 @pytest.mark.parametrize("is_tall", [False, True])
 @pytest.mark.parametrize("count", range(1, 9))
-def test_places_stand_apart_inside_the_picture(count, is_tall):
+def test_boxes_fit_map_without_overlapping(count, is_tall):
     drawn = ring(places(count), routes(count), is_tall=is_tall)
     assert len(drawn.boxes) == count
     assert len(drawn.lines) == count * (count - 1)
@@ -39,26 +39,26 @@ def test_places_stand_apart_inside_the_picture(count, is_tall):
     assert not any(overlap(*pair) for pair in itertools.combinations(drawn.boxes, 2))
 
 
-def test_both_directions_have_lines_and_labels_of_their_own():
+def test_each_direction_has_separate_line_and_label():
     there, back = ring(places(2), routes(2), is_tall=False).lines
     assert there.path != back.path
     assert abs(there.label_y - back.label_y) > 22 or abs(there.label_x - back.label_x) > 50
 
 
-def test_where_many_lines_cross_only_trouble_has_a_label():
+def test_crowded_map_labels_only_unhealthy_links():
     late = Route(source="region-0", target="region-1", tone="warn", text="50 s", title="")
     lines = ring(places(5), [*routes(5)[1:], late], is_tall=False).lines
     assert [line.route for line in lines if line.label_width] == [late]
 
 
-def test_many_nodes_are_counted_and_a_long_name_is_cut():
+def test_many_nodes_are_summarized_and_long_name_is_truncated():
     dots = ("ok",) * DOTS_MAX + ("bad",)
     (box,) = ring([Place(name="n" * 60, dots=dots)], [], is_tall=False).boxes
     assert (box.count, box.dots) == ("6/7 nodes up", ())
     assert len(box.short_name) == 18
 
 
-def test_a_matrix_keeps_what_is_wrong_when_there_is_no_room_for_all():
+def test_truncated_matrix_keeps_unhealthy_links():
     many = places(60)
     found = [
         Route(source="region-0", target=f"region-{n}", tone="ok", text="", title="")
@@ -72,7 +72,7 @@ def test_a_matrix_keeps_what_is_wrong_when_there_is_no_room_for_all():
     assert len(cells) + drawn.left_out == 59
 
 
-def test_a_small_line_stays_in_its_frame_and_breaks_where_nothing_is_known():
+def test_sparkline_stays_in_frame_and_breaks_at_missing_data():
     line = spark([0, 5, None, 3, 10]).line
     assert line.count("M") == 2
     points = [float(number) for number in re.findall(r"[\d.]+", line)]

@@ -19,7 +19,7 @@ from rs3gw.storage import errors
         (WriteIndeterminate(version_id="null", acked=1, needed=2), 503),
     ],
 )
-def test_an_anticipated_failure_has_its_status_and_words(error, status):
+def test_expected_error_maps_to_status_and_message(error, status):
     answer = handle(error, {})
 
     assert status_of(error) == status
@@ -27,5 +27,5 @@ def test_an_anticipated_failure_has_its_status_and_words(error, status):
     assert answer.data == {"code": error.code, "message": error.message}
 
 
-def test_what_nobody_anticipated_is_not_hidden():
+def test_unexpected_error_is_not_swallowed():
     assert handle(RuntimeError("bug"), {}) is None

@@ -22,32 +22,32 @@ def sentence(nodes=(), links=(), **signals):
     return verdict(list(nodes), list(links), Signals(**signals), NOW)
 
 
-def test_all_is_well():
+def test_healthy_cluster_has_ok_headline():
     found = sentence([node("a"), node("b")], [link()])
 
     assert found.tone == "ok"
     assert found.headline == "Everything written here has reached every node"
 
 
-def test_a_region_is_named_when_there_is_one():
+def test_headline_names_region_if_present():
     links = [link(), link("eu-west-1", kind="region")]
 
     assert sentence([node("a"), node("b")], links).headline.endswith("every node and region")
     assert sentence([node("a")], links[1:]).headline.endswith("has reached every region")
 
 
-def test_a_node_alone_says_so():
+def test_standalone_node_is_reported_as_standalone():
     assert sentence([node("a")]).headline == "This is a standalone node"
 
 
-def test_changes_on_the_way_are_no_reason_to_worry():
+def test_changes_in_flight_cause_no_warning():
     found = sentence([node("a")], [link(waiting=12, lag_seconds=0.4)])
 
     assert found.tone == "ok"
     assert found.headline == "12 changes on the way, none late"
 
 
-def test_a_link_that_is_behind():
+def test_lagging_link_warns_with_lag_and_backlog():
     found = sentence(
         [node("a")],
         [link(waiting=340, waiting_bytes=2**20, lag_seconds=20.0, rate_bytes_per_second=2**18)],
@@ -58,7 +58,7 @@ def test_a_link_that_is_behind():
     assert "4.0 s" in found.detail
 
 
-def test_a_node_that_does_not_answer():
+def test_unreachable_node_is_reported():
     gone = node("us-east-1-3", is_up=False, last_seen_at=NOW - timedelta(minutes=58))
     found = sentence([node("a"), gone], [link("us-east-1-3", waiting=12, lag_seconds=900)])
 
@@ -68,26 +68,26 @@ def test_a_node_that_does_not_answer():
     )
 
 
-def test_one_change_waits_and_twelve_wait():
+def test_single_waiting_change_uses_singular():
     gone = node("b", is_up=False, last_seen_at=NOW)
 
     assert "1 change waits for it" in sentence([gone], [link("b", waiting=1)]).headline
 
 
-def test_several_nodes_that_do_not_answer():
+def test_several_unreachable_nodes_are_reported_together():
     gone = [node(name, is_up=False, last_seen_at=NOW) for name in ("c", "b")]
     found = sentence([node("a"), *gone], [link("b", waiting=3), link("c", waiting=5)])
 
     assert found.headline == "2 nodes do not answer: b, c; up to 5 changes wait for them"
 
 
-def test_a_node_that_joins_and_is_lost_does_not_count():
+def test_lost_joining_node_causes_no_warning():
     joining = node("b", is_up=False, counts=False)
 
     assert sentence([node("a"), joining], [link()]).tone == "ok"
 
 
-def test_a_lost_quorum_is_worse_than_a_lost_node():
+def test_lost_quorum_outranks_lost_node():
     gone = [node(name, is_up=False, last_seen_at=NOW) for name in "bc"]
     facts = [node("a"), *gone]
 
@@ -98,27 +98,27 @@ def test_a_lost_quorum_is_worse_than_a_lost_node():
     assert "do not answer" in sentence(facts).headline
 
 
-def test_parked_changes_need_a_person():
+def test_parked_changes_require_operator_action():
     found = sentence([node("a")], [link(parked=1, waiting=900, lag_seconds=60)])
 
     assert found.headline == "1 change cannot be delivered and needs you"
 
 
-def test_a_failing_link_says_why():
+def test_failing_link_shows_its_error():
     found = sentence([node("a")], [link(error="refused our key", waiting=3, lag_seconds=70)])
 
     assert found.tone == "bad"
     assert "refused our key" in found.detail
 
 
-def test_a_paused_link_is_told_calmly():
+def test_paused_link_is_reported_without_alarm():
     found = sentence([node("a")], [link(lanes=4, lanes_paused=4, waiting=7)])
 
     assert found.tone == "info"
     assert found.headline == "The link to us-east-1-2 is paused: 7 changes waiting"
 
 
-def test_what_fails_is_said_before_what_is_paused():
+def test_failing_link_outranks_paused_link():
     links = [link("p", lanes_paused=1), link("f", error="down", waiting=1, lag_seconds=9)]
 
     assert sentence([node("a")], links).headline.startswith("f is 9.0 s behind")
@@ -137,21 +137,21 @@ def test_what_fails_is_said_before_what_is_paused():
         ({"lanes_held": 1}, LinkState.HELD),
     ],
 )
-def test_the_state_of_a_link(facts, state):
+def test_link_state_is_derived_from_its_status(facts, state):
     assert link(**facts).state == state
 
 
-def test_no_number_is_shown_for_no_data():
+def test_missing_data_shows_no_number():
     assert link().lag_text == "–"
 
 
-def test_yesterday_is_named():
+def test_time_before_today_includes_date():
     assert since_text(NOW - timedelta(hours=2), NOW) == "13:00 UTC"
     assert since_text(NOW - timedelta(days=1), NOW) == "22 November 15:00 UTC"
     assert since_text(None, NOW) == "it was first configured"
 
 
-def test_a_bucket_that_goes_on_without_a_member_is_told():
+def test_degraded_synchronous_bucket_is_reported():
     said = sentence([node("a")], degraded=["photos", "b", "c", "d"])
     assert (said.tone, said.headline) == (
         "bad",
@@ -160,12 +160,12 @@ def test_a_bucket_that_goes_on_without_a_member_is_told():
     assert said.detail.startswith("photos, b, c and others")
 
 
-def test_an_index_that_differs_is_told():
+def test_diverged_index_is_reported():
     said = sentence([node("a")], differs_from="us-east-1-2")
     assert said.headline == "This node and us-east-1-2 have different data"
 
 
-def test_a_new_node_that_waits_and_a_seed_of_another_cluster_are_said():
+def test_pending_node_and_seed_of_another_cluster_are_reported():
     assert sentence([node("a")], newcomers=1).headline == "1 new node waits for approval"
     assert sentence([node("a")], newcomers=2).headline == "2 new nodes wait for approval"
     said = sentence([node("a")], wrong_seed="The seed node b:9001 belongs to another cluster.")
@@ -173,7 +173,7 @@ def test_a_new_node_that_waits_and_a_seed_of_another_cluster_are_said():
     assert "b:9001" in said.detail
 
 
-def test_a_certificate_that_ends_soon_is_said():
+def test_expiring_certificate_is_reported():
     said = sentence([node("a")], certificate="It ends in 5 days.")
     assert (said.headline, said.detail) == (
         "This node's certificate must be renewed",
@@ -181,13 +181,13 @@ def test_a_certificate_that_ends_soon_is_said():
     )
 
 
-def test_nodes_with_different_settings_are_said():
+def test_settings_mismatch_between_nodes_is_reported():
     said = sentence([node("a")], differing_settings="RS3GW_REPLICATION_MODE is quorum on a.")
     assert said.headline == "Nodes of this region have different settings for confirming writes"
     assert said.detail.startswith("RS3GW_REPLICATION_MODE is quorum on a.")
 
 
-def test_needs_come_by_harm_and_each_has_one_thing_to_do():
+def test_problems_are_sorted_by_severity_and_each_has_action():
     signals = Signals(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
     gone = node("c", is_up=False, last_seen_at=NOW)
     found = list_problems([node("a"), gone], [link("b", blocked="check the key")], signals, NOW)
@@ -196,7 +196,7 @@ def test_needs_come_by_harm_and_each_has_one_thing_to_do():
     assert all(finding.buttons for finding in found)
 
 
-def test_a_link_at_its_limit_offers_to_lift_it():
+def test_link_at_bandwidth_limit_offers_to_lift_it():
     facts = {"waiting": 40, "waiting_bytes": 2**30, "lag_seconds": 60.0, "kind": "region"}
     limit = {"limit_name": "region/eu", "limit_bytes_per_second": 10**6}
     slow = sentence([node("a")], [link("eu", rate_bytes_per_second=10**6, **facts, **limit)])
@@ -207,7 +207,7 @@ def test_a_link_at_its_limit_offers_to_lift_it():
     assert [button.label for button in quick.buttons] == ["Show link"]
 
 
-def test_what_another_node_sends_is_steered_there():
+def test_problem_on_another_node_links_to_its_admin():
     there = {"node": "node-2", "node_url": "https://node-2/admin/"}
     found = sentence([node("a")], [link("eu", waiting=4, lag_seconds=60.0, **there)])
 

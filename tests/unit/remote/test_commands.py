@@ -77,7 +77,7 @@ def test_all_pages_of_a_list_are_shown_at_once(node, run):
     ]
 
 
-def test_a_refusal_is_said_in_the_words_of_the_node(node, run):
+def test_refusal_prints_error_message_of_node(node, run):
     said = {"code": "Invalid", "message": "Look here.", "fields": {"filter": {"tags": ["No."]}}}
     node.answers = [answer(said, status=400)]
     refused = run("rules", "create", "a", "photos", "eu")
@@ -85,7 +85,7 @@ def test_a_refusal_is_said_in_the_words_of_the_node(node, run):
     assert refused.stderr == "Error: Look here.\n  filter: tags: No.\n"
 
 
-def test_the_token_goes_to_no_other_address(node, run):
+def test_token_is_never_sent_to_another_address(node, run):
     node.answers = [answer({}, status=302, Location="http://127.0.0.1:9/")]
     refused = run("status")
     assert refused.exit_code == 1
@@ -94,20 +94,20 @@ def test_the_token_goes_to_no_other_address(node, run):
 
 
 @pytest.mark.parametrize("url", ["ftp://node", "node:9000", "http://", "http://a:b@node/"])
-def test_an_address_that_cannot_be_is_refused(run, url):
+def test_invalid_address_is_refused(run, url):
     refused = run("status", env={"RS3GW_URL": url})
     assert refused.exit_code == 1
     assert "https://node:9000" in refused.stderr
 
 
-def test_a_silent_node_is_not_waited_for_longer_than_asked(run):
+def test_unresponsive_node_times_out(run):
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as silent:
         refused = run("--timeout", "1", "--url", f"http://127.0.0.1:{silent.server_port}", "status")
     assert refused.exit_code == 1
     assert "within 1 seconds" in refused.stderr
 
 
-def test_without_address_or_token_the_command_says_what_to_give(run):
+def test_missing_address_or_token_error_says_what_to_provide(run):
     assert "--url https://" in run("status", env={"RS3GW_URL": ""}).stderr
     refused = run("status", env={"RS3GW_TOKEN": ""})
     assert refused.exit_code == 2
@@ -115,14 +115,14 @@ def test_without_address_or_token_the_command_says_what_to_give(run):
 
 
 @pytest.mark.parametrize("status", [200, 404])
-def test_another_server_is_not_taken_for_a_node(node, run, status):
+def test_other_server_is_not_mistaken_for_node(node, run, status):
     node.answers = [answer(b"<h1>Hello</h1>", status=status)]
     refused = run("status")
     assert refused.exit_code == 1
     assert "S3 port" in refused.stderr
 
 
-def test_a_file_with_something_else_than_a_token_is_not_sent(node, run):
+def test_invalid_token_file_is_not_sent(node, run):
     refused = run("status", env={"RS3GW_TOKEN": "user: alice\npassword: secret"})
     assert refused.exit_code == 1
     assert "secret" not in refused.stderr
@@ -142,7 +142,7 @@ PLAN = {
 }
 
 
-def test_a_plan_with_changes_ends_with_a_status_of_its_own(node, run, tmp_path):
+def test_plan_with_changes_has_distinct_exit_status(node, run, tmp_path):
     file = tmp_path / "region.yaml"
     file.write_text("access_keys: {}")
     node.answers = [answer(PLAN), answer({"changes": [], "unnamed": []})]
@@ -151,7 +151,7 @@ def test_a_plan_with_changes_ends_with_a_status_of_its_own(node, run, tmp_path):
     assert run("config", "plan").exit_code == 1
 
 
-def test_nothing_is_applied_where_nobody_can_be_asked(node, run, tmp_path):
+def test_apply_without_terminal_needs_explicit_confirmation(node, run, tmp_path):
     file = tmp_path / "region.yaml"
     file.write_text("access_keys: {}")
     node.answers = [answer(PLAN)]
@@ -170,7 +170,7 @@ def test_only_the_secrets_that_the_plan_names_are_sent(node, run, tmp_path):
     assert node.asked[-1][2]["secrets"] == {"ALICE": "of alice"}
 
 
-def test_a_login_asks_for_the_second_factor_when_the_node_does(node, run, tmp_path):
+def test_login_prompts_for_second_factor_when_required(node, run, tmp_path):
     file = tmp_path / "token"
     said = {"code": "SecondFactorNeeded", "message": "Send a code."}
     node.answers = [answer(said, status=401), answer({"token": "fresh"})]
@@ -182,7 +182,7 @@ def test_a_login_asks_for_the_second_factor_when_the_node_does(node, run, tmp_pa
     assert node.tokens == [None, None]
 
 
-def test_any_request_can_be_sent(node, run):
+def test_arbitrary_api_request_can_be_sent(node, run):
     node.answers = [answer({"url": "x"}), answer([])]
     sent = run("api", "post", "/api/buckets/photos/presign/", "key=a=b", "expires_seconds:=60")
     assert json.loads(sent.stdout) == {"url": "x"}

@@ -24,15 +24,13 @@ NODE = {"RS3GW_URL": "https://node:9000"}
         ("--help", NODE, True),
     ],
 )
-def test_a_command_goes_elsewhere_only_when_an_address_or_its_name_says_so(
-    line, environment, expected
-):
+def test_command_is_remote_only_by_address_or_remote_only_name(line, environment, expected):
     assert is_remote(line.split(), environment) is expected
 
 
-def test_every_command_is_known_before_it_is_loaded():
+def test_command_names_are_declared_without_loading_them():
     assert set(app.remote.commands) == COMMANDS
 
 
-def test_what_is_a_management_command_stays_one_without_an_address():
+def test_commands_shared_with_management_commands_are_declared_local():
     assert COMMANDS & set(app.management_commands()) == ALSO_LOCAL

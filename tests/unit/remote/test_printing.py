@@ -10,11 +10,11 @@ def test_columns_are_as_wide_as_their_widest_cell():
     ]
 
 
-def test_a_table_without_rows_has_a_head():
+def test_empty_table_has_header():
     assert list(printing.table([], ["name"])) == ["NAME"]
 
 
-def test_fields_of_fields_are_indented():
+def test_nested_fields_are_indented():
     answer = {"region": "us-east-1", "health": {"nodes": 3}, "ok": True, "notes": ["a", "b"]}
     assert list(printing.facts(answer)) == [
         "region  us-east-1",
@@ -25,7 +25,7 @@ def test_fields_of_fields_are_indented():
     ]
 
 
-def test_a_list_of_objects_is_a_table():
+def test_list_of_objects_prints_as_table():
     answer = {"verdict": "ok", "checks": [{"title": "Clock", "found": "0 s behind"}]}
     assert list(printing.facts(answer)) == [
         "verdict  ok",
@@ -35,12 +35,12 @@ def test_a_list_of_objects_is_a_table():
     ]
 
 
-def test_nothing_from_a_node_steers_the_terminal():
+def test_terminal_control_characters_from_node_are_neutralized():
     assert "\x1b" not in printing.cell("\x1b[2Jgone")
     assert "\n" not in printing.cell(["a\nb"])
 
 
-def test_a_plan_tells_old_and_new_values():
+def test_plan_shows_old_and_new_values():
     answer = {
         "changes": [
             {
@@ -59,6 +59,6 @@ def test_a_plan_tells_old_and_new_values():
     ]
 
 
-def test_an_object_in_a_cell_is_shown():
+def test_object_in_a_cell_is_shown():
     assert printing.cell({"prefix": "logs/"}) == '{"prefix": "logs/"}'
     assert printing.cell({}) == "-"

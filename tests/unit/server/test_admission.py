@@ -21,5 +21,5 @@ SIGNED = {"authorization": "AWS4-HMAC-SHA256 Credential=a"}
         (b"/admin/a", SIGNED, True),
     ],
 )
-def test_only_requests_of_s3_need_a_place(target, headers, expected):
+def test_only_s3_requests_need_admission_slot(target, headers, expected):
     assert is_s3_request(Request(target=target, headers=headers)) is expected

@@ -89,14 +89,14 @@ def test_ticks_come_as_scheduled(beat, clocks, runs):
 
 
 @pytest.mark.parametrize("step_seconds", [-3600, 3600, -86_400])
-def test_ticks_go_on_when_the_wall_clock_is_set(beat, clocks, runs, step_seconds):
+def test_ticks_continue_when_wall_clock_jumps(beat, clocks, runs, step_seconds):
     pass_time(beat, clocks, 20)
     clocks.wall_seconds += step_seconds
     pass_time(beat, clocks, 50)
     assert len(runs) == 14
 
 
-def test_ticks_that_were_missed_are_not_made_up_for(beat, clocks, runs):
+def test_missed_ticks_are_skipped(beat, clocks, runs):
     clocks.steady_seconds += 3600
     beat.turn()
     beat.turn()
@@ -132,9 +132,7 @@ def test_task_runs_when_the_database_is_down(beat, clocks, runs, monkeypatch):
     assert len(runs) == 2
 
 
-def test_a_tick_with_nothing_to_do_rests_until_something_is_committed(
-    beat, application, clocks, committed, runs
-):
+def test_idle_task_is_skipped_until_next_commit(beat, application, clocks, committed, runs):
     application.tasks["look"].answers += [True, True, False]
     pass_time(beat, clocks, 20)
     assert len(runs) == 1
@@ -145,7 +143,7 @@ def test_a_tick_with_nothing_to_do_rests_until_something_is_committed(
     assert len(runs) == 4
 
 
-def test_every_thread_sends_its_messages_by_the_node_s_application():
+def test_every_thread_uses_the_nodes_celery_app():
     found = []
     thread = threading.Thread(target=lambda: found.append(current_app.main))
     thread.start()
@@ -153,7 +151,7 @@ def test_every_thread_sends_its_messages_by_the_node_s_application():
     assert found == ["rs3gw"]
 
 
-def test_a_tick_that_fails_comes_again(application, committed):
+def test_failed_tick_runs_again(application, committed):
     came_again = threading.Event()
     failures = [RuntimeError("nobody expected this")]
 

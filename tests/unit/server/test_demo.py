@@ -31,11 +31,11 @@ def variables_after(line):
 
 
 @pytest.mark.parametrize("line", ["sync_status", "conflicts list", "backup create here"])
-def test_a_management_command_finds_the_demo(demo_settings, line):
+def test_management_command_finds_the_demo(demo_settings, line):
     assert variables_after(line) == {"RS3GW_ENV_FILE": str(demo_settings)}
 
 
-def test_a_rest_command_gets_the_address_of_the_demo(demo_settings):
+def test_rest_command_gets_the_address_of_the_demo(demo_settings):
     assert variables_after("sync") == {"RS3GW_URL": "http://127.0.0.1:9"}
 
 
@@ -43,20 +43,20 @@ def test_a_rest_command_gets_the_address_of_the_demo(demo_settings):
 @pytest.mark.parametrize(
     "line", ["serve", "demo", "backup restore file", "status --url http://127.0.0.1:9"]
 )
-def test_a_command_for_another_node_ignores_the_demo(demo_settings, line, is_activated):
+def test_command_for_another_node_ignores_demo(demo_settings, line, is_activated):
     if is_activated:
         os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
     assert variables_after(line) == {}
 
 
 @pytest.mark.parametrize("directory", ["data", "etc"])
-def test_a_node_of_this_machine_comes_before_the_demo(demo_settings, tmp_path, directory):
+def test_local_node_takes_precedence_over_demo(demo_settings, tmp_path, directory):
     (tmp_path / directory).mkdir()
     assert variables_after("sync_status") == {}
 
 
 @pytest.mark.parametrize(("is_activated", "calls"), [(True, 0), (False, 1)])
-def test_the_demos_shell_never_uses_the_node_of_systemd(demo_settings, is_activated, calls):
+def test_demo_shell_never_uses_systemd_node(demo_settings, is_activated, calls):
     if is_activated:
         os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
     with (
@@ -76,13 +76,13 @@ def test_commands_without_a_node_work_in_the_shell_of_a_deleted_demo(demo_settin
     assert variables_after(line) == {}
 
 
-def test_the_users_own_settings_are_kept(demo_settings):
+def test_users_own_settings_are_kept(demo_settings):
     os.environ["RS3GW_ENV_FILE"] = "own.env"
     assert variables_after("sync_status") == {"RS3GW_ENV_FILE": "own.env"}
     assert variables_after("serve") == {"RS3GW_ENV_FILE": "own.env"}
 
 
-def test_a_shell_of_a_deleted_demo_is_told_what_to_do(demo_settings):
+def test_shell_of_deleted_demo_prints_advice(demo_settings):
     os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
     demo_settings.unlink()
     with pytest.raises(SystemExit, match="Start the demo again"):

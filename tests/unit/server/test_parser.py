@@ -46,7 +46,7 @@ def status_of(*pieces, **limits):
         b"Host: b",
     ],
 )
-def test_an_ambiguous_or_malformed_head_is_refused(lines):
+def test_ambiguous_or_malformed_head_is_refused(lines):
     assert status_of(HEAD + lines + b"\r\n\r\nabcde") == 400
 
 
@@ -68,17 +68,17 @@ def test_an_ambiguous_or_malformed_head_is_refused(lines):
         (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 400),
     ],
 )
-def test_what_is_not_our_http_is_refused(line, status):
+def test_unsupported_protocol_is_refused(line, status):
     assert status_of(line) == status
 
 
 @pytest.mark.parametrize("chunk", [b"0x5\r\n", b"5 \r\n", b"5\n", b"-1\r\n", b"f" * 17 + b"\r\n"])
-def test_a_malformed_chunk_is_refused(chunk):
+def test_malformed_chunk_is_refused(chunk):
     assert status_of(HEAD + b"Transfer-Encoding: chunked\r\n\r\n" + chunk + b"abcde\r\n") == 400
 
 
 @pytest.mark.parametrize("size", [b"100000000", b"ffffffffffffffff"])
-def test_a_chunk_may_be_larger_than_4_gib(size):
+def test_chunk_may_be_larger_than_4_gib(size):
     parser = parsed(
         HEAD.replace(b"GET", b"PUT") + b"Transfer-Encoding: chunked\r\n\r\n" + size + b"\r\nab"
     )
@@ -86,7 +86,7 @@ def test_a_chunk_may_be_larger_than_4_gib(size):
     assert parser.requests[0].body_bytes == 2
 
 
-def test_limits_hold_however_the_head_arrives():
+def test_head_limits_apply_regardless_of_fragmentation():
     long_target = b"GET /" + b"a" * 20_000 + b" HTTP/1.1\r\nHost: a\r\n\r\n"
     assert status_of(long_target) == 414
     assert status_of(*[long_target[n : n + 100] for n in range(0, 25_000, 100)]) == 414
@@ -97,13 +97,13 @@ def test_limits_hold_however_the_head_arrives():
     assert status_of(b"\r\n" * 40_000) == 431
 
 
-def test_an_endless_trailer_or_chunk_extension_is_refused():
+def test_endless_trailer_or_chunk_extension_is_refused():
     start = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
     assert status_of(start, b"5;x=", *[b"y" * 1000] * 70) == 431
     assert status_of(start, b"0\r\nX: ", *[b"y" * 1000] * 70) == 431
 
 
-def test_a_trailer_is_not_a_header():
+def test_trailer_is_not_a_header():
     parser = parsed(
         HEAD + b"Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nAuthorization: x\r\n\r\n"
     )
@@ -112,7 +112,7 @@ def test_a_trailer_is_not_a_header():
     assert list(request.headers) == ["host", "transfer-encoding"]
 
 
-def test_requests_before_a_malformed_one_stay_good():
+def test_requests_before_malformed_one_remain_valid():
     parser = parsed(HEAD + b"\r\n" + HEAD + b"\r\n" + b"nonsense\r\n")
     assert [request.is_complete for request in parser.requests][:2] == [True, True]
     assert parser.failure.status == 400
@@ -126,7 +126,7 @@ def test_requests_before_a_malformed_one_stay_good():
         (b"Transfer-Encoding: chunked\r\n", b"3\r\nabc\r\n0\r\n\r\n"),
     ],
 )
-def test_an_offer_to_upgrade_is_ignored(framing, body):
+def test_upgrade_header_is_ignored(framing, body):
     first = HEAD + b"Connection: Upgrade\r\nUpgrade: h2c\r\n" + framing + b"\r\n" + body
     stream = first + HEAD + b"\r\n"
     whole = parsed(stream)
@@ -170,7 +170,7 @@ def _summary(parser):
 
 @settings(max_examples=300, deadline=None)
 @given(stream=STREAMS, data=st.data())
-def test_how_bytes_are_cut_into_packets_changes_nothing(stream, data):
+def test_parsing_is_independent_of_packet_boundaries(stream, data):
     cuts = sorted(data.draw(st.lists(st.integers(0, len(stream)), max_size=6)))
     pieces = [stream[a:b] for a, b in zip([0, *cuts], [*cuts, len(stream)], strict=True)]
     assert _summary(parsed(*pieces)) == _summary(parsed(stream))
@@ -178,7 +178,7 @@ def test_how_bytes_are_cut_into_packets_changes_nothing(stream, data):
 
 @settings(max_examples=300, deadline=None)
 @given(body=st.binary(max_size=200), sizes=st.lists(st.integers(1, 50), min_size=1, max_size=6))
-def test_both_framings_deliver_the_same_body(body, sizes):
+def test_fixed_length_and_chunked_framing_yield_same_body(body, sizes):
     chunked, rest, turn = b"", body, 0
     while rest:
         piece, rest = rest[: sizes[turn % len(sizes)]], rest[sizes[turn % len(sizes)] :]

@@ -38,7 +38,7 @@ def drain(connection):
             connection.drain_events(timeout=0)
 
 
-def test_each_message_reaches_one_worker_and_a_busy_one_takes_none(connect):
+def test_each_message_reaches_exactly_one_idle_worker(connect):
     busy, free = connect(), connect()
     of_busy, of_free = consume(busy, prefetch_count=1), consume(free)
     send(connect(), "日本", "b", "c")
@@ -51,7 +51,7 @@ def test_each_message_reaches_one_worker_and_a_busy_one_takes_none(connect):
     assert of_busy[1].payload == "d"
 
 
-def test_a_sender_never_waits_for_a_missing_or_slow_worker(connect):
+def test_sender_never_waits_for_a_missing_or_slow_worker(connect):
     sender, worker = connect(), connect()
     send(sender, "nobody listens")
     messages = consume(worker)
@@ -61,7 +61,7 @@ def test_a_sender_never_waits_for_a_missing_or_slow_worker(connect):
     assert [message.payload for message in messages] == list(range(len(messages)))
 
 
-def test_a_deleted_pipe_is_created_again(connect, tmp_path):
+def test_deleted_pipe_is_created_again(connect, tmp_path):
     worker = connect()
     messages = consume(worker)
     shutil.rmtree(tmp_path / "run")
@@ -71,6 +71,6 @@ def test_a_deleted_pipe_is_created_again(connect, tmp_path):
     assert [message.payload for message in messages] == ["a"]
 
 
-def test_a_message_that_is_too_large_is_refused(connect):
+def test_message_that_is_too_large_is_refused(connect):
     with pytest.raises(ValueError, match="too large"):
         send(connect(), "x" * 5000)
