@@ -4,6 +4,7 @@ Only the sender knows what waits, so it is asked, but only while somebody checks
 age of its last answer counts as lag: during a cut, nothing arrives and copies become stale.
 """
 
+import contextlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -21,6 +22,7 @@ from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery,
 from replication.regions.serving import region_requests
 from replication.regions.serving.source import is_being_copied
 from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.errors import SealError
 
 ASK_EVERY_SECONDS = 2.0
 WAIT_SECONDS = 0.5
@@ -67,7 +69,11 @@ def _refresh(regions: Iterable[str]) -> None:
     if now - _asked_at_ms[0] / 1000 < ASK_EVERY_SECONDS:
         return
     _asked_at_ms[0] = int(now * 1000)
-    calls = [region_requests.start(name, REGION_LAG, {}, partial(_store, now)) for name in regions]
+    calls = []
+    for name in regions:
+        # A pairing key that cannot be decrypted leaves the lag unknown; health is still answered.
+        with contextlib.suppress(SealError):
+            calls.append(region_requests.start(name, REGION_LAG, {}, partial(_store, now)))
     for pending in calls:
         pending.wait(seconds_max=now + WAIT_SECONDS - clock.monotonic())
 
