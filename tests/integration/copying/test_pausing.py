@@ -1,4 +1,4 @@
-"""Rules that are paused or switched off while the region's other rules go on."""
+"""Rules that are paused or disabled while the region's other rules keep sending."""
 
 import pytest
 
@@ -61,7 +61,7 @@ def test_log_is_kept_for_a_paused_rule(regions, old, rules):
     assert ReplicationEventRecord.objects.filter(key="cats/1").exists()
 
 
-def test_a_rule_for_which_too_much_waits_is_compared_afterwards(
+def test_paused_rule_over_outbox_limit_is_backfilled_on_resume(
     regions, old, rules, finish, settings
 ):
     region_writes.pause_rule(rules["cats"], author="olga")
@@ -78,7 +78,7 @@ def test_a_rule_for_which_too_much_waits_is_compared_afterwards(
     assert there(regions) == {"cats/1", "cats/2"}
 
 
-def test_what_changed_while_a_rule_was_off_is_found_when_it_is_on(regions, west, old, finish):
+def test_changes_made_while_rule_was_disabled_are_backfilled(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     region_writes.save_rule(name="out", bucket="photos", region=west, is_enabled=False)
@@ -93,7 +93,7 @@ def test_what_changed_while_a_rule_was_off_is_found_when_it_is_on(regions, west,
         assert sorted(texts("photos")) == ["k0", "k2", "k3", "k4", "meanwhile"]
 
 
-def test_a_change_that_matches_no_more_than_before_begins_nothing(regions, west, rules):
+def test_rule_edit_that_does_not_widen_filter_starts_no_backfill(regions, west, rules):
     Lane.objects.update(cursor=7)
     run = CopyJob.objects.get(name="backfill:all").run
     region_writes.save_rule(name="all", bucket="photos", region=west, compression_level=9)

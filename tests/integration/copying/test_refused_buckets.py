@@ -1,4 +1,4 @@
-"""A refused bucket: it is shown, holds up no other, and arrives once it is opened."""
+"""A refused bucket is reported, blocks no other, and is copied once it is opened."""
 
 import re
 from datetime import timedelta
@@ -99,7 +99,7 @@ def status_of(bucket, key):
     return replication_status.of_version(bucket.name, find_entry(bucket, key)).status
 
 
-def test_a_refusal_is_shown_on_both_sides_and_ends_when_the_bucket_is_opened(regions, archive):
+def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archive):
     put(archive, "a")
     send()
     assert "is not opened to bob" in state_of("archive").refusal
@@ -120,7 +120,7 @@ def test_a_refusal_is_shown_on_both_sides_and_ends_when_the_bucket_is_opened(reg
     assert regions.requests == []
 
 
-def test_existing_objects_arrive_once_the_rule_has_another_destination(regions, west, old):
+def test_refused_objects_arrive_after_rule_changes_destination(regions, west, old):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos", owner="alice")
     region_writes.save_rule(name="photos", bucket="photos", region=west)
@@ -135,7 +135,7 @@ def test_existing_objects_arrive_once_the_rule_has_another_destination(regions, 
     assert (len(in_west(regions, "copies")), state_of("photos").refusal) == (5, "")
 
 
-def test_the_policy_in_the_manual_opens_a_bucket(regions, archive):
+def test_policy_from_manual_opens_bucket_to_replication(regions, archive):
     [policy] = re.findall(r"```json\n(.*?)```", MANUAL.read_text(), re.DOTALL)
     put(archive, "a")
     put(archive, "b")
@@ -152,7 +152,7 @@ def test_the_policy_in_the_manual_opens_a_bucket(regions, archive):
         assert incoming.refused_changes() == []
 
 
-def test_changes_that_a_policy_still_refuses_are_not_sent_at_every_round(regions, archive):
+def test_changes_still_denied_by_policy_are_not_resent_every_round(regions, archive):
     [policy] = re.findall(r"```json\n(.*?)```", MANUAL.read_text(), re.DOTALL)
     with regions.at(WEST):
         policy = policy.replace("archive/*", "archive/in/*")
@@ -170,7 +170,7 @@ def test_changes_that_a_policy_still_refuses_are_not_sent_at_every_round(regions
     assert (status_of(archive, "in/a"), status_of(archive, "out/a")) == ("COMPLETED", "FAILED")
 
 
-def test_a_refused_bucket_holds_up_no_other(regions, archive, photos, settings, monkeypatch):
+def test_refused_bucket_does_not_block_other_buckets(regions, archive, photos, settings, monkeypatch):
     monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 3)
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 3
     for number in range(6):
@@ -204,7 +204,7 @@ def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settin
     assert failures.parked()[0].cause == "not_allowed"
 
 
-def test_a_job_over_all_buckets_passes_over_a_refused_one(regions, archive, photos, finish):
+def test_job_over_all_buckets_skips_refused_bucket(regions, archive, photos, finish):
     put(archive, "a")
     put(photos, "p")
 
@@ -215,7 +215,7 @@ def test_a_job_over_all_buckets_passes_over_a_refused_one(regions, archive, phot
     assert in_west(regions, "photos") == {"p": "x"}
 
 
-def test_refused_changes_leave_the_log_and_a_job_makes_up_for_them(
+def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     regions, archive, photos, settings
 ):
     settings.RS3GW_EVENT_RETENTION_SECONDS = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 0
@@ -237,7 +237,7 @@ def test_refused_changes_leave_the_log_and_a_job_makes_up_for_them(
     assert in_west(regions, "archive") == {"a": "x"}
 
 
-def test_changes_over_the_limit_of_parked_ones_are_pending_until_the_job_has_copied_them(
+def test_changes_beyond_parked_limit_are_pending_until_backfilled(
     regions, archive, monkeypatch
 ):
     monkeypatch.setattr(resending, "PARKED_MAX", 2)
@@ -255,7 +255,7 @@ def test_changes_over_the_limit_of_parked_ones_are_pending_until_the_job_has_cop
     assert (len(in_west(regions, "archive")), status_of(archive, "a")) == (4, "COMPLETED")
 
 
-def test_a_deleted_version_that_history_keeps_is_no_problem(regions, photos):
+def test_delete_refused_by_history_is_not_reported_as_problem(regions, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
     put(find_bucket("photos"), "p")
     send()
@@ -277,7 +277,7 @@ def test_a_deleted_version_that_history_keeps_is_no_problem(regions, photos):
         ]
 
 
-def test_a_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, archive):
+def test_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, archive):
     put(archive, "a")
     send()
     regions.is_down = True
@@ -290,7 +290,7 @@ def test_a_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, 
     assert (RefusedBucket.objects.exists(), failures.failures()) == (False, [])
 
 
-def test_the_parked_changes_of_one_bucket_are_skipped_at_once(regions, archive, photos):
+def test_parked_changes_can_be_skipped_per_bucket(regions, archive, photos):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos", owner="alice")
     for key in "abc":
@@ -307,7 +307,7 @@ def test_the_parked_changes_of_one_bucket_are_skipped_at_once(regions, archive, 
     assert "Skip the change" in state_of("photos").refusal
 
 
-def test_the_preview_and_the_connection_test_warn_before_anything_is_sent(regions, archive, photos):
+def test_preview_and_connection_test_warn_of_refused_bucket(regions, archive, photos):
     def warnings(name):
         rule = BucketReplicationConfig.objects.get(name=name).to_rule()
         return " ".join(destination_checks.warnings_of(rule))
@@ -349,7 +349,7 @@ def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, wes
     assert [one.blocker for one in reports.of_node(WEST)] == [""]
 
 
-def test_a_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
+def test_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
     monkeypatch.setattr(rule_backlog, "JUDGED_MAX", 1)
     lanes.ensure_lanes()
     put(archive, "a")
@@ -360,7 +360,7 @@ def test_a_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, mon
     assert [after[n].changes - before[n].changes for n in ("archive", "of-carol")] == [0, 1]
 
 
-def test_a_paused_copy_job_of_a_former_owner_holds_up_no_fail_over(west, archive):
+def test_former_owners_paused_copy_job_does_not_block_failover(west, archive):
     put(archive, "a")
     controls.pause(CopyJob.objects.get(), author="")
     pass_archive_to_carol(archive, west)
@@ -368,7 +368,7 @@ def test_a_paused_copy_job_of_a_former_owner_holds_up_no_fail_over(west, archive
     assert not reports.of_region(WEST)["archive"].is_copying
 
 
-def test_a_delete_that_a_lock_refused_is_given_up_with_its_rule(regions, photos):
+def test_delete_refused_by_lock_is_skipped_when_rule_is_deleted(regions, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
     version_id = put(find_bucket("photos"), "a").version_id
     send()

@@ -1,4 +1,4 @@
-"""One object that is copied because somebody asks for it."""
+"""Copying a single object on request."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def copy(bucket, key):
     return single_object.copy_once(bucket=bucket, key=key, region=WEST, author="olga").name
 
 
-def test_an_object_is_copied_although_the_rule_leaves_it_out(regions, west, old, finish):
+def test_single_object_copy_ignores_rule_filter(regions, west, old, finish):
     region_writes.save_rule(
         name="out", bucket="photos", region=west, filter=ReplicationFilter.prefix("other/")
     )
@@ -27,7 +27,7 @@ def test_an_object_is_copied_although_the_rule_leaves_it_out(regions, west, old,
         assert texts("photos") == {"k1": "text 1"}
 
 
-def test_it_needs_no_rule_and_an_object_that_is_there(regions, west, old, finish, monkeypatch):
+def test_single_object_copy_needs_existing_object_but_no_rule(regions, west, old, finish, monkeypatch):
     finish(copy(old, "k2"))
     with regions.at(WEST):
         assert texts("photos") == {"k2": "text 2"}

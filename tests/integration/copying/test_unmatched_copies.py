@@ -1,4 +1,4 @@
-"""Copies that a rule is about no more stay or are removed, and come back when it is again."""
+"""Copies that a rule no longer matches are kept or removed, and restored on a new match."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def there(regions):
         return texts("photos")
 
 
-def test_an_edit_that_leaves_copies_behind_asks_what_becomes_of_them(regions, copied, save):
+def test_narrowing_a_rule_requires_choice_about_unmatched_copies(regions, copied, save):
     with pytest.raises(ObjectsLeave, match="^4 objects that out copies to eu-west-1 would"):
         save(ONE)
     save(ONE, Left.KEEP)
@@ -54,7 +54,7 @@ def test_an_edit_that_leaves_copies_behind_asks_what_becomes_of_them(regions, co
     save()
 
 
-def test_copies_are_removed_and_come_back_with_the_same_identity(regions, copied, save, finish):
+def test_removed_copies_are_restored_with_same_identity(regions, copied, save, finish):
     with regions.at(WEST):
         dots = set(ObjectVersion.objects.values_list("key", "actor", "seq"))
         put(Bucket.objects.get(name="photos"), "k2", "written there")
@@ -77,7 +77,7 @@ def test_copies_are_removed_and_come_back_with_the_same_identity(regions, copied
     assert there(regions)["k3"] == "newer"
 
 
-def test_an_object_that_loses_its_tag_comes_back_when_it_has_it_again(regions, old, save, finish):
+def test_copy_is_removed_and_restored_as_its_tag_changes(regions, old, save, finish):
     def tag(text):
         object_writes.set_attribute(
             bucket=old, key="k1", version_id=None, name=TAGGING, value=lambda _: {"copy": text}
@@ -99,7 +99,7 @@ def test_an_object_that_loses_its_tag_comes_back_when_it_has_it_again(regions, o
     assert there(regions) == ALL
 
 
-def test_too_many_at_once_wait_for_a_person(regions, copied, save, finish, settings):
+def test_mass_removal_of_copies_is_held_by_delete_guard(regions, copied, save, finish, settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 2
     settings.RS3GW_DELETE_GUARD_PERCENT = 0
     save(ONE, Left.REMOVE)
@@ -114,7 +114,7 @@ def test_too_many_at_once_wait_for_a_person(regions, copied, save, finish, setti
         assert texts("photos") == {"k1": "text 1"}
 
 
-def test_copies_move_when_their_rule_leads_to_another_place(regions, copied, save, finish):
+def test_copies_move_when_rule_changes_destination(regions, copied, save, finish):
     with pytest.raises(ObjectsLeave, match="^5 objects"):
         save(destination_bucket="archive")
     save(left=Left.REMOVE, destination_bucket="archive")
@@ -131,7 +131,7 @@ def test_copies_move_when_their_rule_leads_to_another_place(regions, copied, sav
         assert texts("archive") == {f"new/{key}": text for key, text in ALL.items()}
 
 
-def test_of_a_key_with_versions_nothing_older_shows(regions, old, save, finish):
+def test_removing_latest_copy_does_not_expose_older_version(regions, old, save, finish):
     bucket_writes.put_bucket_setting(bucket=old, name="versioning", value="Enabled")
     old.refresh_from_db()
     first = put(old, "k1", "small")
@@ -150,8 +150,8 @@ def test_of_a_key_with_versions_nothing_older_shows(regions, old, save, finish):
     assert there(regions) == {**ALL, "k1": "large text"}
 
 
-def test_copies_that_are_kept_survive_that_the_log_is_read_again(regions, copied, save):
-    """Finds: an old change that is taken for one that takes its object out of the new filter."""
+def test_kept_copies_survive_log_replay(regions, copied, save):
+    """Finds: an old change mistaken for one that moves its object out of the new filter."""
     put(copied, "k2", "second")
     object_writes.set_attribute(
         bucket=copied, key="k3", version_id=None, name=TAGGING, value=lambda _: {"a": "1"}

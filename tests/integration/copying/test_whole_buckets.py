@@ -1,4 +1,4 @@
-"""What is done to a whole bucket in one region deletes nothing in another one."""
+"""Operations on a whole bucket in one region delete nothing in another region."""
 
 import json
 
@@ -62,7 +62,7 @@ def compare(finish):
     return job
 
 
-def test_copies_outlive_the_bucket_that_they_are_of(regions, photos):
+def test_copies_survive_deletion_of_source_bucket(regions, photos):
     with regions.at(WEST):
         put(Bucket.objects.get(name="photos"), "theirs")
     delete_bucket()
@@ -71,7 +71,7 @@ def test_copies_outlive_the_bucket_that_they_are_of(regions, photos):
         assert texts("photos") == {"a": "old a", "b": "old b", "theirs": "x"}
 
 
-def test_one_of_two_buckets_with_a_common_copy_takes_nothing_along(regions, west, photos):
+def test_deleting_one_of_two_source_buckets_keeps_shared_destination(regions, west, photos):
     save_rule(west, destination_bucket="all", left=Left.KEEP)
     put(photos, "c")
     put(bucket_writes.create_bucket(name="films"), "f")
@@ -83,8 +83,8 @@ def test_one_of_two_buckets_with_a_common_copy_takes_nothing_along(regions, west
         assert texts("all").keys() >= {"c", "f"}
 
 
-def test_a_bucket_that_is_made_again_goes_on_with_the_copies(regions, west, photos, finish):
-    """Finds: old copies that a comparison takes for forgotten deletes, and new ones in conflict."""
+def test_recreated_source_bucket_reuses_existing_copies(regions, west, photos, finish):
+    """Finds: old copies mistaken for purged deletes by a comparison, and new ones in conflict."""
     delete_bucket()
     bucket_writes.create_bucket(name="photos")
     if photos.versioning:
@@ -106,7 +106,7 @@ def test_a_bucket_that_is_made_again_goes_on_with_the_copies(regions, west, phot
         assert "a" not in texts("photos")
 
 
-def test_where_both_sides_write_a_deleted_bucket_comes_back_with_what_is_new(regions, photos):
+def test_two_way_replication_recreates_deleted_bucket_with_only_new_objects(regions, photos):
     delete_bucket()
     deliver(WEST)
     with regions.at(WEST):
@@ -117,8 +117,8 @@ def test_where_both_sides_write_a_deleted_bucket_comes_back_with_what_is_new(reg
     assert texts("photos") == {"c": "theirs"}
 
 
-def test_a_copy_that_is_deleted_there_begins_anew(regions, photos, finish):
-    """Finds: a comparison that misses for ever what was deleted there on purpose."""
+def test_deleted_destination_is_recreated_with_only_new_objects(regions, photos, finish):
+    """Finds: a comparison that keeps reporting deliberately deleted copies as missing."""
     with regions.at(WEST):
         delete_bucket()
     assert compare(finish).differing == 0
@@ -130,7 +130,7 @@ def test_a_copy_that_is_deleted_there_begins_anew(regions, photos, finish):
     assert texts("photos") == {"a": "old a", "b": "old b", "c": "new"}
 
 
-def test_what_was_deleted_before_it_was_sent_is_not_missed(regions, photos):
+def test_unsent_object_of_deleted_bucket_needs_no_body(regions, photos):
     put(photos, "late", "never sent")
     delete_bucket()
     InlineBody.objects.all().delete()
@@ -144,7 +144,7 @@ def event_of(kind):
 
 
 @pytest.mark.parametrize("region", [EAST, WEST])
-def test_an_earlier_release_deletes_no_bucket_in_another_region(regions, photos, region):
+def test_bucket_delete_from_earlier_release_is_ignored_in_other_region(regions, photos, region):
     """It still sends such a change; a member of that release passes it on inside its region."""
     delete_bucket()
     event = event_of(EventKind.DELETE_BUCKET)
@@ -163,7 +163,7 @@ def test_an_earlier_release_deletes_no_bucket_in_another_region(regions, photos,
         assert not ReplicationEventRecord.objects.exists()
 
 
-def test_settings_that_delete_or_uncover_objects_stay(regions, photos):
+def test_settings_that_delete_or_expose_objects_are_not_replicated(regions, photos):
     with regions.at(WEST):
         put_setting("versioning", "Enabled")
         put_setting("delete_guard", '{"count": 1}')
@@ -180,13 +180,13 @@ def test_settings_that_delete_or_uncover_objects_stay(regions, photos):
         assert "lifecycle" not in found
 
 
-def test_a_bucket_with_object_lock_keeps_its_versions_whatever_comes_later(regions, photos):
+def test_bucket_with_object_lock_ignores_versioning_suspension(regions, photos):
     put_setting("object_lock", "<ObjectLockConfiguration/>")
     put_setting("versioning", "Suspended")
     assert Bucket.objects.get(name="photos").versioning == "Enabled"
 
 
-def test_a_region_that_is_removed_with_its_rules_keeps_the_copies(regions, west, photos):
+def test_removing_region_and_its_rules_keeps_the_copies(regions, west, photos):
     region_writes.delete_region(region=west, rules=["photos"], author="olga")
     delete_bucket()
     with regions.at(WEST):

@@ -1,6 +1,6 @@
 """Anti-entropy: two states of a node's database are compared as two nodes and reconciled.
 
-The peer is a copy of the tables that is put in place while the peer is asked.
+The peer is a copy of the tables that is swapped in for each request to the peer.
 """
 
 import json
@@ -249,7 +249,7 @@ def capture_keys(rows):
 
 
 def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket, peer):
-    """Finds: two states of one version of which each node keeps its own for ever."""
+    """Finds: two nodes that keep different states of one version forever."""
     ObjectVersion.objects.filter(key__in=["k1", "k2"]).update(
         origin_region="eu-west-1", entry_sum=None
     )

@@ -121,7 +121,7 @@ def test_rule_replicates_to_bucket_with_another_name(link, region, bucket):
 
 
 def test_delete_is_sent_only_if_its_object_matched_filter(link, region, bucket):
-    """Finds: a delete that tells nothing of its object, and so matches no filter, or each."""
+    """Finds: a delete without its object's attributes, which matches no filter, or all."""
     large = rule(filter=ReplicationFilter.size(3))
     region.put(bucket, "small", "x")
     region.put(bucket, "large", "xxxx")

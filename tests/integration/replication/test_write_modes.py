@@ -1,6 +1,6 @@
 """Writes that members confirm: counting acks, restamping, and conditional writes.
 
-The other members are played by a function that answers each push and each question.
+A function simulates the other members and responds to each push and each query.
 """
 
 import json

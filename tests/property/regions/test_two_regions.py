@@ -88,20 +88,20 @@ KNOWN = {
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_a_known_sequence_keeps_the_invariants(new_world, name):
+def test_known_sequence_keeps_the_invariants(new_world, name):
     with new_world() as world:
         for step in KNOWN[name]:
             world.take(*step)
 
 
-def test_a_new_copy_gets_its_settings_although_its_name_was_deleted(new_world):
+def test_new_copy_gets_its_settings_although_its_name_was_deleted(new_world):
     with new_world() as world:
         for step in (*AFTER_DELETED_COPY, ("save_rule", APP, "app", "", "keep")):
             world.take(*step)
         assert world.buckets[APP_IN_EU].is_versioned
 
 
-def test_a_copy_that_returns_under_a_name_of_another_account_is_not_hidden(new_world):
+def test_copy_waits_while_another_account_has_its_bucket_name(new_world):
     with new_world() as world:
         for step in (
             ("create", LOGS, "bob"),

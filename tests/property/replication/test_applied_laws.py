@@ -17,13 +17,13 @@ def filled(seqs):
 
 
 @given(numbers)
-def test_it_holds_exactly_what_was_added(seqs):
+def test_applied_ranges_contain_exactly_the_added_numbers(seqs):
     ranges = filled(seqs)
     assert {seq for seq in range(-1, 40) if ranges.contains(seq)} == set(seqs)
 
 
 @given(numbers)
-def test_the_frontier_ends_before_the_first_gap(seqs):
+def test_frontier_ends_before_the_first_gap(seqs):
     expected = 0
     while expected + 1 in seqs:
         expected += 1
@@ -31,7 +31,7 @@ def test_the_frontier_ends_before_the_first_gap(seqs):
 
 
 @given(numbers)
-def test_each_number_is_new_once(seqs):
+def test_add_reports_each_number_as_new_only_once(seqs):
     ranges, added = AppliedRanges(), []
     for seq in seqs:
         ranges, is_new = ranges.add(seq)
@@ -40,14 +40,14 @@ def test_each_number_is_new_once(seqs):
 
 
 @given(numbers, st.randoms(use_true_random=False))
-def test_order_does_not_matter(seqs, rng):
+def test_applied_ranges_do_not_depend_on_insertion_order(seqs, rng):
     shuffled = list(seqs)
     rng.shuffle(shuffled)
     assert filled(seqs) == filled(shuffled)
 
 
 @given(numbers)
-def test_islands_ascend_and_never_touch(seqs):
+def test_ranges_beyond_frontier_are_sorted_and_never_adjacent(seqs):
     ranges = filled(seqs)
     end = ranges.frontier
     for low, high in ranges.islands:
@@ -56,12 +56,12 @@ def test_islands_ascend_and_never_touch(seqs):
 
 
 @given(numbers, numbers)
-def test_many_at_once_are_the_same_as_one_by_one(before, seqs):
+def test_add_all_equals_repeated_add(before, seqs):
     assert filled(before).add_all(seqs) == filled([*before, *seqs])
 
 
 @given(spans, numbers)
-def test_adding_a_span_is_adding_each_of_it(added, seqs):
+def test_adding_a_span_equals_adding_each_number(added, seqs):
     ranges, plain = filled(seqs), set(seqs)
     for low, more in added:
         ranges = ranges.add_through(low, low + more)
@@ -70,6 +70,6 @@ def test_adding_a_span_is_adding_each_of_it(added, seqs):
 
 
 @given(numbers)
-def test_it_survives_json(seqs):
+def test_applied_ranges_round_trip_through_json(seqs):
     ranges = filled(seqs)
     assert AppliedRanges.from_json(ranges.to_json()) == ranges

@@ -1,4 +1,4 @@
-"""Laws of what is said to have arrived in other regions."""
+"""Laws of the reports of which changes have arrived in other regions."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -27,8 +27,8 @@ def progresses(draw):
 
 
 @given(progresses(), st.integers(1, 25), st.integers(0, 20))
-def test_a_change_has_arrived_only_when_it_was_sent_under_the_rule(made, seq, since_ms):
-    """Finds a range that is read as its ends, and a word that is older than the rule."""
+def test_change_is_completed_only_if_delivered_under_current_rule(made, seq, since_ms):
+    """Finds a range that is read as its ends, and a report that is older than the rule."""
     word, delivered, failed = made
     found = word.status_of(seq, rule_since_ms=since_ms)
     assert (found is COMPLETED) == (seq in delivered and since_ms <= 10)
@@ -36,12 +36,12 @@ def test_a_change_has_arrived_only_when_it_was_sent_under_the_rule(made, seq, si
 
 
 @given(progresses(), st.sampled_from(["eu-west-1", "ap-south-1"]))
-def test_what_is_told_is_heard(made, region):
+def test_arrival_report_round_trips_through_json(made, region):
     told = {region: {256: made[0]}}
     assert report_from_json(report_to_json(told)) == told
 
 
 @given(st.lists(st.sampled_from([PENDING, COMPLETED, FAILED]), min_size=1))
-def test_one_word_for_all_regions_is_the_worst_of_them(statuses):
+def test_overall_status_is_worst_of_all_regions(statuses):
     assert overall(statuses) is max(statuses, key=[COMPLETED, PENDING, FAILED].index)
     assert overall([]) is None

@@ -1,4 +1,4 @@
-"""Writers feel a backlog in proportion, and only as their policy says."""
+"""Backpressure is proportional to the backlog and follows the policy."""
 
 import pytest
 from hypothesis import given
@@ -19,7 +19,7 @@ policies = st.sampled_from(list(BackpressurePolicy))
 
 
 @given(backlogs)
-def test_without_a_policy_no_write_is_held_back(backlog):
+def test_without_a_policy_no_write_is_delayed_or_refused(backlog):
     pressure = decide(backlog, BackpressureLimits())
     assert not pressure.is_refused
     assert pressure.delay_seconds == 0
@@ -36,7 +36,7 @@ def test_below_the_hard_limits_nothing_is_slowed(backlog, policy):
 
 
 @given(backlogs, backlogs, policies)
-def test_a_greater_backlog_is_never_felt_less(one, other, policy):
+def test_backpressure_is_monotonic_in_backlog(one, other, policy):
     limits = BackpressureLimits(policy=policy)
     greater = Backlog(
         age_seconds=max(one.age_seconds, other.age_seconds), events=max(one.events, other.events)
@@ -47,14 +47,14 @@ def test_a_greater_backlog_is_never_felt_less(one, other, policy):
     assert less.is_refused <= more.is_refused
 
 
-def test_the_delay_is_proportional_to_what_is_over_the_limit():
+def test_delay_is_proportional_to_excess_over_limit():
     limits = BackpressureLimits(policy=BackpressurePolicy.DELAY)
     half = decide(Backlog(age_seconds=900), limits)
     assert half == Pressure(exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX / 2)
     assert decide(Backlog(events=200_000), limits).delay_seconds == DELAY_SECONDS_MAX
 
 
-def test_what_a_bucket_does_not_say_is_the_clusters():
+def test_unset_bucket_limits_fall_back_to_cluster_defaults():
     default = BackpressureLimits(policy=BackpressurePolicy.DELAY, hard_events=50_000)
     assert limits_from_json({}, default) == default
     own = limits_from_json({"policy": "reject", "hard_age_seconds": 30}, default)
@@ -74,6 +74,6 @@ def test_what_a_bucket_does_not_say_is_the_clusters():
         ({"soft_age_seconds": 50, "hard_age_seconds": 5}, "at most hard_age_seconds"),
     ],
 )
-def test_a_setting_that_cannot_be_says_why(value, said):
+def test_invalid_backpressure_setting_is_rejected_with_reason(value, said):
     with pytest.raises(ValueError, match=said):
         limits_from_json(value, BackpressureLimits())

@@ -1,4 +1,4 @@
-"""Nothing passes a token bucket faster than it may; the tracker tells the plain mean.
+"""A token bucket never exceeds its rate; the tracker reports the arithmetic mean.
 
 Pauses are short, so that the bound bites: with long ones the bucket is always full again.
 """
@@ -24,7 +24,7 @@ def full():
 
 
 @given(takes)
-def test_no_stretch_of_time_carries_more_than_burst_and_rate_allow(steps):
+def test_no_interval_exceeds_burst_plus_rate(steps):
     bucket, now, sent = full(), 0.0, []
     for size_bytes, pause_seconds in steps:
         now += pause_seconds
@@ -41,7 +41,7 @@ def test_no_stretch_of_time_carries_more_than_burst_and_rate_allow(steps):
 
 
 @given(takes)
-def test_a_busy_sender_is_not_slower_than_the_rate(steps):
+def test_busy_sender_is_not_slower_than_the_rate(steps):
     bucket, now, total = full(), 0.0, 0
     for size_bytes, _ in steps:
         bucket, wait_seconds = bucket.take(size_bytes, now=now)
@@ -51,7 +51,7 @@ def test_a_busy_sender_is_not_slower_than_the_rate(steps):
 
 
 @given(takes, st.floats(0, 5))
-def test_a_clock_that_steps_back_gives_nothing_away(steps, back_seconds):
+def test_clock_stepping_back_adds_no_tokens(steps, back_seconds):
     bucket = full()
     for size_bytes, pause_seconds in steps:
         bucket, _ = bucket.take(size_bytes, now=bucket.updated_at + pause_seconds)
@@ -69,7 +69,7 @@ records = st.lists(st.tuples(st.integers(0, 10**6), st.floats(0, 4)), max_size=2
 
 
 @given(records)
-def test_the_current_rate_is_the_mean_over_the_window(steps):
+def test_current_rate_is_the_mean_over_the_window(steps):
     tracker, now, sent = BandwidthTracker(), 100.0, []
     for size_bytes, pause_seconds in steps:
         now += pause_seconds
@@ -82,7 +82,7 @@ def test_the_current_rate_is_the_mean_over_the_window(steps):
 
 
 @given(records)
-def test_the_peak_is_at_least_every_record_and_never_falls(steps):
+def test_peak_is_at_least_every_record_and_never_falls(steps):
     tracker, now, peak = BandwidthTracker(), 0.0, 0.0
     for size_bytes, pause_seconds in steps:
         now += pause_seconds

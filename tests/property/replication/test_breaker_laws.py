@@ -47,13 +47,13 @@ def opened(cause=Outcome.UNREACHABLE):
 
 
 @given(histories)
-def test_an_open_breaker_is_probed_in_the_end(history):
+def test_open_breaker_is_eventually_probed(history):
     breaker, now = after(history)
     assert breaker.permission(now + LIMITS.open_seconds_max + 1) is not Permission.WAIT
 
 
 @given(histories, outcomes)
-def test_a_wait_is_bounded_and_never_hot(history, outcome):
+def test_probe_delay_has_lower_and_upper_bound(history, outcome):
     before, now = after(history)
     breaker, _ = after([(1.0, outcome)], before, now=now)
     if breaker.state is BreakerState.OPEN and before.state is not BreakerState.OPEN:
@@ -63,7 +63,7 @@ def test_a_wait_is_bounded_and_never_hot(history, outcome):
 
 
 @given(histories)
-def test_one_good_probe_closes_it_and_forgets_the_past(history):
+def test_successful_probe_closes_and_resets_breaker(history):
     breaker, now = after(history)
     now += LIMITS.open_seconds_max + 1
     probing = begin_probe(breaker, now=now, limits=LIMITS)
@@ -72,7 +72,7 @@ def test_one_good_probe_closes_it_and_forgets_the_past(history):
 
 
 @given(histories)
-def test_while_a_probe_is_under_way_nobody_else_sends(history):
+def test_other_senders_wait_during_probe(history):
     breaker, now = after(history)
     probing = begin_probe(breaker, now=now, limits=LIMITS)
     assert probing.permission(now) is Permission.WAIT
@@ -94,18 +94,18 @@ def test_each_failed_probe_waits_longer_up_to_the_cap(probes):
 
 
 @given(st.lists(st.sampled_from([Outcome.OK, Outcome.BUSY]), max_size=60))
-def test_a_destination_that_takes_what_it_gets_is_sent_to(history):
+def test_breaker_stays_closed_while_destination_accepts_requests(history):
     breaker, _ = after([(0.1, outcome) for outcome in history])
     assert breaker.state is BreakerState.CLOSED
 
 
 @given(st.lists(st.sampled_from([Outcome.UNREACHABLE, Outcome.FAILED]), min_size=5, max_size=5))
-def test_five_failures_in_a_row_open_it_and_four_do_not(failures):
+def test_breaker_opens_after_five_consecutive_failures(failures):
     assert after([(1.0, failure) for failure in failures])[0].state is BreakerState.OPEN
     assert after([(1.0, failure) for failure in failures[1:]])[0].state is BreakerState.CLOSED
 
 
-def test_more_than_half_of_the_last_twenty_open_it_within_the_window():
+def test_breaker_opens_when_over_half_of_recent_requests_fail():
     mixed = [Outcome.FAILED, Outcome.FAILED, Outcome.OK] * 7
     quick, _ = after([(1.0, outcome) for outcome in mixed])
     slow, _ = after([(10.0, outcome) for outcome in mixed])
@@ -115,14 +115,14 @@ def test_more_than_half_of_the_last_twenty_open_it_within_the_window():
     assert even.state is BreakerState.CLOSED
 
 
-def test_what_only_a_person_or_time_can_mend_opens_it_at_once():
+def test_fatal_outcome_opens_breaker_immediately():
     for cause in FATAL:
         breaker, _ = after([(0.0, cause)])
         assert (breaker.state, breaker.cause) == (BreakerState.OPEN, cause)
 
 
 @given(histories, st.floats(0.0, 100.0))
-def test_hearing_of_a_destination_hurries_the_probe_and_never_closes(history, later):
+def test_message_from_destination_advances_probe_but_never_closes_breaker(history, later):
     breaker, now = after(history)
     now += later
     heard = after_message(breaker, now=now, limits=LIMITS)
@@ -134,7 +134,7 @@ def test_hearing_of_a_destination_hurries_the_probe_and_never_closes(history, la
         assert heard == breaker
 
 
-def test_hearing_of_a_destination_often_does_not_probe_it_more_often_than_allowed():
+def test_early_probes_are_rate_limited():
     breaker = begin_probe(opened(), now=1000.0, limits=LIMITS)
     failed = record(breaker, Outcome.UNREACHABLE, now=1000.0, rng=random.Random(1), limits=LIMITS)
     assert after_message(failed, now=1000.1, limits=LIMITS).probe_at == 1000.0 + LIMITS.hint_seconds
@@ -142,7 +142,7 @@ def test_hearing_of_a_destination_often_does_not_probe_it_more_often_than_allowe
 
 
 @given(histories, histories, st.sampled_from([BreakerState.OPEN, BreakerState.CLOSED]))
-def test_an_operators_word_goes_first_until_it_expires(history, more, wish):
+def test_operator_override_takes_precedence_until_it_expires(history, more, wish):
     breaker, now = after(history)
     held, later = after(more, forced(breaker, wish, until=now + 10_000), now=now)
     expected = Permission.WAIT if wish is BreakerState.OPEN else Permission.SEND
@@ -153,14 +153,14 @@ def test_an_operators_word_goes_first_until_it_expires(history, more, wish):
 
 
 @given(histories)
-def test_a_late_answer_does_not_close_an_open_breaker(history):
+def test_late_response_does_not_close_open_breaker(history):
     breaker = opened()
     late = record(breaker, Outcome.OK, now=1001.0, rng=random.Random(1), limits=LIMITS)
     assert late.state is BreakerState.OPEN
     assert late.probe_at == breaker.probe_at
 
 
-def test_statuses_are_sorted_by_what_helps():
+def test_http_statuses_map_to_breaker_outcomes():
     assert outcome_of_status(401) is Outcome.CONFIG_ERROR
     assert outcome_of_status(421) is Outcome.UNTRUSTED
     assert outcome_of_status(429) is Outcome.BUSY

@@ -1,4 +1,4 @@
-"""Buckets: what nodes know of a life grows the same everywhere, and what is served follows."""
+"""Bucket incarnations merge identically on every node and determine the served buckets."""
 
 from dataclasses import replace
 
@@ -43,7 +43,7 @@ def knowledge(draw, index=0):
 
 
 @given(knowledge(), knowledge(), knowledge())
-def test_knowledge_of_a_life_is_a_join(a, b, c):
+def test_incarnation_merge_is_commutative_associative_and_idempotent(a, b, c):
     assert merge_lives(a, b) == merge_lives(b, a)
     assert merge_lives(merge_lives(a, b), c) == merge_lives(a, merge_lives(b, c))
     assert merge_lives(a, a) == a
@@ -56,14 +56,14 @@ showing_sets = st.frozensets(st.sampled_from([("photos", "anna"), ("photos", "bo
 
 
 @given(lives_of_a_name, showing_sets, st.randoms(use_true_random=False))
-def test_what_is_served_does_not_depend_on_the_order_of_arrival(lives, showing, rng):
+def test_served_buckets_do_not_depend_on_arrival_order(lives, showing, rng):
     shuffled = list(lives)
     rng.shuffle(shuffled)
     assert families(shuffled, showing) == families(lives, showing)
 
 
 @given(lives_of_a_name, showing_sets)
-def test_each_life_is_of_one_family_and_nothing_alive_is_hidden(lives, showing):
+def test_each_incarnation_belongs_to_one_bucket_and_live_ones_are_served(lives, showing):
     found = families(lives, showing)
     created = [life for life in lives if life.created]
     named = [incarnation for family in found for incarnation in family.incarnations]
@@ -80,7 +80,7 @@ def test_each_life_is_of_one_family_and_nothing_alive_is_hidden(lives, showing):
 
 
 @given(lives_of_a_name, showing_sets)
-def test_a_name_that_is_served_has_one_bucket(lives, showing):
+def test_each_served_name_has_exactly_one_bucket(lives, showing):
     served = [f for f in families(lives, showing) if f.standing != BucketStanding.DELETED]
     names = [family.name for family in served]
     assert len(names) == len(set(names))
@@ -98,7 +98,7 @@ values = st.lists(
 
 
 @given(values, contexts)
-def test_a_delete_hides_what_it_had_seen_and_nothing_else(siblings, seen):
+def test_bucket_delete_hides_only_versions_it_had_seen(siblings, seen):
     shown = visible(siblings, seen)
     unseen = [s for s in siblings if not seen.covers(s.stamp.actor, s.stamp.seq)]
     assert shown == visible(unseen, {})
@@ -108,7 +108,7 @@ def test_a_delete_hides_what_it_had_seen_and_nothing_else(siblings, seen):
 
 
 @given(st.lists(contexts, max_size=4), contexts)
-def test_a_delete_claims_only_what_was_applied_without_a_gap(contents, frontiers):
+def test_delete_context_requires_all_contents_applied_without_gaps(contents, frontiers):
     complete = {1: 0, 2: 0, 3: 0, **frontiers}
     seen = delete_context(contents, complete)
     everything = VectorClock()
@@ -120,37 +120,37 @@ def test_a_delete_claims_only_what_was_applied_without_a_gap(contents, frontiers
         assert seen is None
 
 
-def test_writers_of_other_regions_are_taken_at_their_word():
+def test_delete_context_trusts_writers_of_other_regions():
     assert delete_context([VectorClock({9: 4})], {1: 0}) == VectorClock({9: 4})
 
 
-def test_a_delete_is_refused_while_a_value_it_would_hide_is_on_its_way():
+def test_bucket_delete_is_refused_while_covered_write_is_in_flight():
     tombstone = Sibling(Stamp(2, 1, 20), VectorClock({1: 2}), is_tombstone=True)
     assert delete_context([tombstone.history()], {1: 1, 2: 1}) is None
     assert delete_context([tombstone.history()], {1: 2, 2: 1}) == VectorClock({1: 2, 2: 1})
 
 
-def test_an_older_life_does_not_compete_with_the_next_one():
+def test_version_of_old_incarnation_does_not_conflict_with_new_one():
     old = Sibling(Stamp(1, 2, 90), VectorClock(), is_tombstone=True)
     new = Sibling(Stamp(2, 1, 50), VectorClock())
     assert visible([old, new], VectorClock({1: 2})) == new
 
 
-def test_the_earlier_owner_keeps_the_name():
+def test_earlier_owner_keeps_the_name():
     anna, bob = families([born(1), born(0)], ())
     assert (bob.name, bob.owner, bob.standing) == ("photos", "bob", BucketStanding.LIVE)
     assert anna.name == conflict_name("photos", "2222")
     assert (anna.owner, anna.standing) == ("anna", BucketStanding.RENAMED)
 
 
-def test_an_owner_who_lost_the_name_leaves_it_to_the_next():
+def test_conflict_loser_stays_renamed_when_name_is_reused():
     first, loser = deleted(born(0), 15, VectorClock()), born(1)
     anna, bob = families([first, loser, born(2)], ())
     assert (bob.name, bob.standing) == ("photos", BucketStanding.LIVE)
     assert anna.standing == BucketStanding.RENAMED
 
 
-def test_a_name_given_back_before_is_free_for_the_next_owner():
+def test_name_released_earlier_is_free_for_next_owner():
     gone = deleted(born(0), 5, VectorClock())
     anna, bob = families([gone, born(1)], ())
     assert (anna.name, anna.standing) == ("photos", BucketStanding.LIVE)
@@ -168,7 +168,7 @@ def test_copies_change_nothing_for_the_buckets_of_another_owner(lives, showing):
     assert served(families(bobs + annas, showing)) == alone
 
 
-def test_a_deleted_bucket_with_something_unseen_waits_for_a_person():
+def test_deleted_bucket_with_unseen_objects_is_in_delete_conflict():
     gone = deleted(born(0), 5, VectorClock())
     (bucket,) = families([gone], {("photos", "bob")})
     assert (bucket.name, bucket.standing) == ("photos", BucketStanding.DELETE_CONFLICT)

@@ -102,7 +102,7 @@ STRATEGIES = [
 
 @settings(max_examples=150)
 @given(histories(), st.randoms(use_true_random=False))
-def test_all_replicas_choose_the_same(writes, rng: random.Random):
+def test_all_replicas_choose_the_same_winner(writes, rng: random.Random):
     for strategy in STRATEGIES:
         assert len({chosen(writes, strategy, rng).stamp for _ in range(2)}) == 1, strategy
 
@@ -130,7 +130,7 @@ def dumb_first(writes):
 
 @settings(max_examples=150)
 @given(histories(), st.randoms(use_true_random=False))
-def test_the_strategies_choose_what_their_definition_says(writes, rng: random.Random):
+def test_strategies_match_reference_implementations(writes, rng: random.Random):
     for kind, dumb in (
         (ConflictResolution.LAST_WRITE_WINS, dumb_last),
         (ConflictResolution.FIRST_WRITE_WINS, dumb_first),
@@ -157,7 +157,7 @@ def test_merged_labels_have_the_last_value_of_each_name(writes, rng: random.Rand
             assert found.get(name) == (None if last is None else getattr(last.payload, field)[name])
 
 
-def test_tags_that_were_set_anew_replace_older_ones():
+def test_explicitly_set_tags_replace_older_ones():
     older = Labels(order=(1, 1, 1), metadata={}, tags={"a": "1", "b": "1"})
     newer = Labels(order=(2, 2, 1), metadata={}, tags={"c": "3"}, tags_order=(5, 2, 2))
     last = Labels(order=(6, 3, 1), metadata={}, tags={"d": "4"})
@@ -170,7 +170,7 @@ def prefer_local(own):
     return lambda found: max(range(len(found)), key=lambda i: (found[i].node == own, i))
 
 
-def test_a_resolver_that_prefers_its_own_node_is_caught():
+def test_convergence_check_catches_resolver_that_prefers_local_node():
     strategy = STRATEGIES[-1]
 
     def differs(writes):
@@ -185,7 +185,7 @@ def test_a_resolver_that_prefers_its_own_node_is_caught():
 
 @settings(max_examples=100)
 @given(histories())
-def test_a_conflict_has_two_values_and_an_object(writes):
+def test_conflict_needs_two_siblings_including_a_live_one(writes):
     state = heard(writes, random.Random(0))
     found = in_conflict(state)
     if len(state) > 1 and not all(s.is_tombstone for s in state):
@@ -194,7 +194,7 @@ def test_a_conflict_has_two_values_and_an_object(writes):
         assert found == ()
 
 
-def test_a_purged_version_is_in_conflict_with_nothing():
+def test_purged_version_is_in_conflict_with_nothing():
     put = Sibling(Stamp(1, 1, 1), key_context(()), version_id="v1")
     purge = Sibling(Stamp(2, 1, 2), key_context(()), is_tombstone=True, version_id="v0")
     marker = Sibling(Stamp(2, 2, 3), key_context(()), version_id="v2", is_marker=True)
@@ -219,18 +219,18 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("reason", REFUSED)
-def test_a_function_that_cannot_resolve_is_refused(reason):
+def test_invalid_resolver_function_is_rejected(reason):
     assert reason in problem_of(REFUSED[reason], random.Random(0))
 
 
-def test_a_function_that_can_resolve_is_taken():
+def test_valid_resolver_function_is_accepted():
     assert problem_of(most_tags, random.Random(0)) == ""
     assert problem_of(lambda found: None, random.Random(0)) == ""
 
 
 @settings(max_examples=150)
 @given(st.text(max_size=40) | st.lists(st.sampled_from([*RULES, "", "os.system('x')"])))
-def test_any_text_is_a_rule_or_refused(text):
+def test_any_text_parses_as_resolver_rule_or_is_rejected(text):
     text = text if isinstance(text, str) else ";".join(text)
     try:
         ranks = parse_rule(text)
@@ -240,7 +240,7 @@ def test_any_text_is_a_rule_or_refused(text):
     assert choose(ranks, values) == 0
 
 
-def test_fields_are_compared_as_numbers_where_they_are_numbers():
+def test_numeric_metadata_is_compared_numerically():
     texts = [None, "a", "b", "9", "10"]
     found = [
         Candidate(order=(n, 1, 1), metadata={} if text is None else {"v": text})
@@ -254,17 +254,17 @@ def test_fields_are_compared_as_numbers_where_they_are_numbers():
 @pytest.mark.parametrize(
     "values", [("no",), ("custom",), ("last_write_wins", "largest"), ("custom", "largest; drop x")]
 )
-def test_a_strategy_that_is_none_is_refused(values):
+def test_invalid_strategy_is_rejected(values):
     with pytest.raises((BadStrategy, BadRule)):
         make_strategy(*values)
 
 
 @pytest.mark.parametrize("strategy", STRATEGIES, ids=str)
-def test_a_strategy_is_read_as_it_was_written(strategy):
+def test_strategy_round_trips_through_text(strategy):
     assert parse_strategy(strategy.to_text()) == strategy
 
 
-def test_what_cannot_be_decided_is_left_to_the_last_write_and_told():
+def test_resolver_failure_falls_back_to_last_write_and_is_reported():
     two = [
         Sibling(Stamp(1, 1, n), key_context(()), payload=Candidate(order=(n, 1, 1))) for n in (1, 2)
     ]

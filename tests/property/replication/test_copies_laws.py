@@ -1,4 +1,4 @@
-"""What a copy lacks is found once, and nothing else is; rules decide as their rank says."""
+"""Exactly the items that a copy lacks are found, once each; rules apply in rank order."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -44,7 +44,7 @@ EVENTS = st.builds(
 
 
 @given(SETS, SETS, SETS, WRITTEN)
-def test_each_lacking_item_is_in_one_difference(named, lacking, others, written):
+def test_each_missing_item_appears_in_exactly_one_difference(named, lacking, others, written):
     known = {(item.key, item.version_id) for item in named}
     answer = Answer(lacking=lacking, others=tuple(others))
     found = judge(named, answer, known=known, written=written)
@@ -53,7 +53,7 @@ def test_each_lacking_item_is_in_one_difference(named, lacking, others, written)
 
 
 @given(SETS, SETS, WRITTEN)
-def test_only_what_was_here_and_is_unknown_now_was_deleted(named, others, written):
+def test_only_items_once_written_here_and_now_unknown_count_as_deleted(named, others, written):
     known = {(item.key, item.version_id) for item in named}
     found = judge(named, Answer(others=tuple(others)), known=known, written=written)
     gone = {item for difference in found for item in difference.only_there}
@@ -73,7 +73,7 @@ def test_sums_are_equal_for_equal_sets(one, other):
 
 
 @given(RULES, EVENTS)
-def test_the_first_by_rank_that_matches_decides(rules, event):
+def test_highest_ranked_matching_rule_is_chosen(rules, event):
     def matches(rule):
         in_reach = rule.bucket == event.bucket and event.hlc >= rule.since_hlc
         return in_reach and rule.filter.matches(event.key, {})
@@ -84,7 +84,7 @@ def test_the_first_by_rank_that_matches_decides(rules, event):
 
 
 @given(RULES, RULES, EVENTS)
-def test_a_rule_that_matches_no_more_has_no_new_events(former, later, event):
+def test_rule_that_is_not_widened_selects_no_new_events(former, later, event):
     for old, new in zip(former, later, strict=False):
         if not matches_more(old, new) and choose([new], event, own_region="east"):
             assert choose([old], event, own_region="east")

@@ -36,14 +36,14 @@ def digest_of(state):
 
 
 @given(states, st.randoms(use_true_random=False))
-def test_the_order_of_entries_does_not_matter(state, rng: random.Random):
+def test_digest_does_not_depend_on_entry_order(state, rng: random.Random):
     shuffled = sorted(state)
     rng.shuffle(shuffled)
     assert digest_of(shuffled).root() == digest_of(sorted(state)).root()
 
 
 @given(states, states)
-def test_many_entries_of_some_buckets_are_the_same_as_each_of_them(one, other):
+def test_bulk_digest_update_equals_per_bucket_digests(one, other):
     found = {1: Digest(), 2: Digest()}
     parts = {1: one, 2: other, 3: one}
     rows = [
@@ -63,7 +63,7 @@ def test_equal_roots_mean_equal_states(one, other):
 
 
 @given(states)
-def test_a_digest_survives_its_json(state):
+def test_digest_round_trips_through_json(state):
     digest = digest_of(state)
     assert digest_from_json(digest.to_json()) == digest
 
@@ -86,7 +86,7 @@ def test_every_key_that_differs_is_reported_once_from_both_sides(here, there, mi
     assert [opposite.get(d.cause, d.cause) for d in found] == [d.cause for d in mirrored]
 
 
-def test_a_delete_that_the_other_side_has_forgotten_is_no_difference():
+def test_tombstone_purged_on_other_side_is_not_a_difference():
     gone = Item("a", "null", 1, 5, "tombstone")
     assert compare([gone], [], applied_here={}, applied_there={1: 5})[0].cause == Cause.COLLECTED
     missing = compare([gone], [], applied_here={}, applied_there={1: 4})[0]
@@ -97,5 +97,5 @@ def test_a_delete_that_the_other_side_has_forgotten_is_no_difference():
     )
 
 
-def test_hashes_tell_neighbouring_parts_apart():
+def test_hash_distinguishes_field_boundaries():
     assert hash_of("ab", "c") != hash_of("a", "bc")

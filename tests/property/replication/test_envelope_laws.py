@@ -1,4 +1,4 @@
-"""What is sent arrives as it was; what is not ours is refused, never half believed."""
+"""Batches round-trip unchanged; malformed ones are rejected, never partly accepted."""
 
 import json
 import struct
@@ -68,7 +68,7 @@ def header(**fields):
 
 @settings(max_examples=60)
 @given(batches, st.sampled_from(envelope.COMPRESSIONS))
-def test_a_batch_arrives_as_it_was_sent(batch, compression):
+def test_batch_round_trips_through_encoding(batch, compression):
     found = decode_batch(encode_batch(batch, compression=compression))
     assert found.events == tuple(
         ReplicationEvent.from_wire(event.to_wire()) for event in batch.events
@@ -83,7 +83,7 @@ def test_a_batch_arrives_as_it_was_sent(batch, compression):
 
 @settings(max_examples=150)
 @given(st.binary(max_size=80))
-def test_garbage_is_refused(data):
+def test_random_bytes_are_rejected_as_malformed_batch(data):
     for prefix in (b"", b"\x01\x00", b"\x01\x01"):
         with pytest.raises(MalformedBatch):
             decode_batch(prefix + data)
@@ -91,7 +91,7 @@ def test_garbage_is_refused(data):
 
 @settings(max_examples=60)
 @given(batches, st.sampled_from(envelope.COMPRESSIONS), st.data())
-def test_a_cut_batch_is_refused(batch, compression, data):
+def test_truncated_batch_is_rejected(batch, compression, data):
     encoded = encode_batch(batch, compression=compression)
     cut = data.draw(st.integers(0, len(encoded) - 1))
     with pytest.raises(MalformedBatch):
@@ -110,7 +110,7 @@ FIELDS = sorted(ReplicationEvent(kind=EventKind.PUT_OBJECT).to_wire()) + [
 
 @settings(max_examples=200)
 @given(st.sampled_from(FIELDS), json_values)
-def test_a_wrong_field_is_named_or_is_right(field, value):
+def test_arbitrary_event_field_is_valid_or_named_in_error(field, value):
     good = ReplicationEvent(kind=EventKind.PUT_OBJECT, actor=1, seq=1).to_wire()
     try:
         event = ReplicationEvent.from_wire({**good, field: value})
@@ -124,14 +124,14 @@ def test_a_wrong_field_is_named_or_is_right(field, value):
 
 @settings(max_examples=150)
 @given(st.sampled_from(sorted(header())), json_values)
-def test_a_wrong_header_is_refused_or_is_right(field, value):
+def test_arbitrary_batch_header_is_decoded_or_rejected_cleanly(field, value):
     try:
         decode_batch(wire(header(**{field: value})))
     except MalformedBatch:
         return
 
 
-def test_one_event_of_the_future_takes_no_other_along():
+def test_unknown_event_does_not_affect_rest_of_batch():
     good = ReplicationEvent(kind=EventKind.PUT_OBJECT, actor=1, seq=1).to_wire()
     future = {**good, "seq": 2, "kind": "levitate_object"}
     newer = {**good, "seq": 3, "schema": 2}
@@ -145,7 +145,7 @@ def test_one_event_of_the_future_takes_no_other_along():
     ]
 
 
-def test_a_batch_that_unpacks_to_too_much_is_refused():
+def test_decompression_bomb_batch_is_rejected():
     bomb = zstandard.ZstdCompressor().compress(bytes(envelope.DECODED_BYTES_MAX + 1))
     assert len(bomb) < 10_000
     with pytest.raises(MalformedBatch, match="exceeds"):
@@ -164,7 +164,7 @@ def test_a_batch_that_unpacks_to_too_much_is_refused():
     ],
     ids=["events", "tail", "short", "infinite", "format", "nesting"],
 )
-def test_what_exceeds_a_bound_is_refused(data):
+def test_batch_exceeding_a_limit_is_rejected(data):
     with pytest.raises(MalformedBatch):
         decode_batch(data)
 
@@ -173,12 +173,12 @@ results = st.builds(ItemResult, actor=whole, seq=whole, code=texts, reason=texts
 
 
 @given(st.lists(results, max_size=5))
-def test_results_arrive_as_they_were_sent(sent):
+def test_results_round_trip_through_encoding(sent):
     assert decode_results(encode_results(sent)) == sent
 
 
 @given(st.binary(max_size=40) | json_values.map(lambda value: json.dumps(value).encode()))
-def test_garbage_is_no_result(data):
+def test_random_bytes_decode_to_valid_results_or_are_rejected(data):
     try:
         found = decode_results(data)
     except MalformedBatch:

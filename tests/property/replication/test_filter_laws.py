@@ -1,4 +1,4 @@
-"""Filters mean what the plain sentence says, and survive being stored."""
+"""Filters match a reference implementation and round-trip through JSON."""
 
 import pytest
 from hypothesis import given
@@ -62,37 +62,37 @@ def plainly(stored, known):
 
 
 @given(filters, facts)
-def test_a_filter_says_what_its_stored_words_say(wanted, known):
+def test_filter_matches_reference_implementation(wanted, known):
     """Finds: a condition forgotten, `or` taken for `and`, a bound that is off by one."""
     assert wanted.accepts(known) == plainly(wanted.to_json(), known)
 
 
 @given(filters, facts)
-def test_a_stored_filter_matches_the_same(wanted, known):
+def test_filter_round_trips_through_json(wanted, known):
     again = ReplicationFilter.from_json(wanted.to_json())
     assert again.accepts(known) == wanted.accepts(known)
     assert again.to_json() == wanted.to_json()
 
 
 @given(filters, facts)
-def test_what_does_not_match_has_a_reason(wanted, known):
+def test_every_filter_mismatch_has_a_reason(wanted, known):
     assert bool(wanted.mismatch(known)) != wanted.accepts(known)
 
 
 @given(filters, facts)
-def test_a_fixed_prefix_is_that_of_every_key_that_matches(wanted, known):
+def test_every_matching_key_starts_with_fixed_prefix(wanted, known):
     assert not wanted.accepts(known) or known.key.startswith(wanted.fixed_prefix())
 
 
 @given(filters, facts, tag_sets)
-def test_a_filter_that_does_not_look_at_tags_is_not_moved_by_them(wanted, known, tags):
+def test_filter_without_tag_conditions_ignores_tags(wanted, known, tags):
     if not wanted.looks_at_tags():
         other = Facts(**{n: getattr(known, n) for n in Facts.__slots__} | {"tags": tags})
         assert wanted.accepts(other) == wanted.accepts(known)
 
 
 @given(facts)
-def test_the_empty_filter_matches_everything(known):
+def test_empty_filter_matches_everything(known):
     assert ReplicationFilter().accepts(known)
     assert ReplicationFilter().to_json() == {}
 
@@ -117,6 +117,6 @@ def nested(depth):
         [],
     ],
 )
-def test_what_is_no_filter_is_refused(value):
+def test_invalid_filter_is_rejected(value):
     with pytest.raises(ValueError, match=r"\w"):
         ReplicationFilter.from_json(value)

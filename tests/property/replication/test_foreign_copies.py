@@ -32,7 +32,7 @@ shown = st.none() | st.builds(Found, identity=states, is_known=st.booleans())
 
 
 @given(states, shown)
-def test_what_is_lacking_is_changed_by_sending_and_then_lacks_nothing(wanted, found):
+def test_outdated_copy_is_up_to_date_after_one_step(wanted, found):
     if is_lacking(wanted, found):
         assert next_step(wanted, found) in {Step.COPY, Step.DELETE}
         after = None if wanted is None else Found(identity=wanted)
@@ -40,13 +40,13 @@ def test_what_is_lacking_is_changed_by_sending_and_then_lacks_nothing(wanted, fo
 
 
 @given(identities, st.text("xyz"), st.booleans())
-def test_a_copy_that_an_earlier_rule_changed_is_still_a_copy(wanted, shape, is_known):
+def test_copy_transformed_by_earlier_rule_is_not_missing(wanted, shape, is_known):
     found = Found(identity=replace(wanted, shape=shape), is_known=is_known)
     assert not is_lacking(wanted, found)
 
 
 @given(st.text(), st.text(), st.text(), st.text(), identities)
-def test_only_what_stands_where_it_was_put_is_our_own(life, key, other_life, other_key, identity):
+def test_copy_is_recognized_as_ours_only_at_its_original_key(life, key, other_life, other_key, identity):
     put = replace(identity, place=place_of(life, key))
     item = own_item(life, key, put)
     assert item is not None and (item.key, item.actor, item.seq) == (key, put.actor, put.seq)
@@ -57,7 +57,7 @@ def test_only_what_stands_where_it_was_put_is_our_own(life, key, other_life, oth
 
 
 @given(small, small, st.integers(0, 9000), st.integers(0, 9000))
-def test_a_listing_settles_only_what_looks_alike_and_came_later(size, other, there_ms, here_ms):
+def test_listing_confirms_copy_only_if_etag_size_and_time_match(size, other, there_ms, here_ms):
     listed = Listed(etag="e", size_bytes=size, modified_ms=there_ms)
     is_shown = shows_copy(listed, etag="e", size_bytes=other, written_ms=here_ms)
     assert is_shown == (size == other and there_ms // 1000 >= here_ms // 1000)

@@ -34,20 +34,20 @@ identities = st.builds(
 
 
 @given(identities)
-def test_an_identity_is_read_as_it_was_written(identity):
+def test_identity_round_trips_through_text(identity):
     text = identity.to_text()
     assert text.isascii() and len(text) < 300
     assert parse_identity(text) == identity
 
 
 @given(st.text())
-def test_any_text_is_an_identity_or_none(text):
+def test_arbitrary_text_parses_as_identity_or_none(text):
     found = parse_identity(text)
     assert found is None or found.hlc >= 0
 
 
 @given(identities, numbers)
-def test_the_same_version_is_never_sent_twice(identity, revision):
+def test_same_version_is_never_sent_twice(identity, revision):
     again = parse_identity(identity.to_text())
     for is_known in (True, False):
         assert next_step(identity, Found(identity=again, is_known=is_known)) is Step.NOTHING
@@ -66,7 +66,7 @@ def test_pieces_cover_a_body_once_and_in_order(size_bytes):
 
 
 @given(st.ip_addresses(v=4))
-def test_an_address_is_judged_alike_in_both_of_its_forms(address):
+def test_ipv4_mapped_address_is_treated_like_ipv4(address):
     assert bool(refusal_of(str(address), ())) == bool(refusal_of(f"::ffff:{address}", ()))
 
 
@@ -147,7 +147,7 @@ actions = st.one_of(
 
 
 @given(st.lists(actions, max_size=40), st.permutations([0, 1, 2]))
-def test_in_the_end_an_endpoint_shows_what_the_region_holds(history, order):
+def test_endpoint_converges_to_state_of_region(history, order):
     world = World()
     for name, *arguments in history:
         getattr(world, name)(*arguments)
@@ -167,7 +167,7 @@ def test_in_the_end_an_endpoint_shows_what_the_region_holds(history, order):
 
 
 @given(st.lists(actions, max_size=40))
-def test_under_claims_alone_no_older_write_replaces_a_newer_one(history):
+def test_with_claims_older_write_never_replaces_newer_one(history):
     world = World()
     newest = 0
     for name, *arguments in history:

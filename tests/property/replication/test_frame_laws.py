@@ -30,7 +30,7 @@ def read(stream, *, keys=(OTHER, KEY), about="blob x", needs_key=True):
 
 @given(plains, levels, st.sampled_from([None, KEY]), st.integers(1, 70_000))
 @settings(max_examples=60, deadline=None)
-def test_what_was_sent_arrives_whatever_its_pieces(plain, level, key, piece):
+def test_stream_round_trips_with_any_chunk_size(plain, level, key, piece):
     stream = sent(plain, key=key, level=level)
     pieces = [stream[i : i + piece] for i in range(0, len(stream), piece)]
     assert b"".join(decode(pieces, about="blob x", keys=[KEY])) == plain
@@ -38,7 +38,7 @@ def test_what_was_sent_arrives_whatever_its_pieces(plain, level, key, piece):
 
 @given(st.binary(min_size=1, max_size=200), st.data())
 @settings(max_examples=200, deadline=None)
-def test_a_changed_stream_is_refused(plain, data):
+def test_tampered_stream_is_rejected(plain, data):
     """Finds: flags, numbers or the end of a stream that are not bound in."""
     stream = bytearray(sent(plain))
     place = data.draw(st.integers(0, len(stream) - 1))
@@ -47,7 +47,7 @@ def test_a_changed_stream_is_refused(plain, data):
         read(bytes(stream))
 
 
-def test_frames_cannot_be_left_out_moved_or_cut_off():
+def test_dropped_reordered_or_repeated_frames_are_rejected():
     head, *rest = encode([b"a" * 3 * FRAME_BYTES], about="blob x", salt=SALT, level=0, key=KEY)
     first, second, third = rest
     for wrong in ([second, first, third], [first, third], [first, second], [*rest, first]):
@@ -55,19 +55,19 @@ def test_frames_cannot_be_left_out_moved_or_cut_off():
             read(head + b"".join(wrong))
 
 
-def test_a_stream_belongs_to_what_it_is_about():
+def test_stream_is_bound_to_its_associated_data():
     with pytest.raises(BrokenStream, match="damaged or was altered"):
         read(sent(b"hello"), about="blob y")
 
 
-def test_a_stream_in_clear_or_under_a_retired_key_is_refused():
+def test_plaintext_stream_or_retired_key_is_rejected():
     with pytest.raises(BrokenStream, match="not encrypted"):
         read(sent(b"hello", key=None))
     with pytest.raises(BrokenStream, match="rotated"):
         read(sent(b"hello"), keys=[OTHER])
 
 
-def test_what_does_not_shrink_is_not_tried_for_long(monkeypatch):
+def test_compression_stops_early_for_incompressible_data(monkeypatch):
     tried = []
     compressor = frames.zstandard.ZstdCompressor
 
@@ -86,7 +86,7 @@ def test_what_does_not_shrink_is_not_tried_for_long(monkeypatch):
     assert len(stream) < len(noise) + 1000
 
 
-def test_a_few_bytes_that_stand_for_many_are_refused():
+def test_decompression_bomb_frame_is_rejected():
     bomb = frames.zstandard.ZstdCompressor().compress(b"\0" * 50 * FRAME_BYTES)
     frame = frames._FRAME.pack(3, len(bomb)) + bomb
     with pytest.raises(BrokenStream, match="too large"):

@@ -1,4 +1,4 @@
-"""The guard against mass deletes lets no more pass than it says, and loses none."""
+"""The guard against mass deletes admits no more than its limit, and loses none."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -25,7 +25,7 @@ def play(limits, bursts, objects):
 
 
 @given(LIMITS, BURSTS, st.integers(0, 2000))
-def test_no_window_lets_more_pass_than_its_limit(limits, bursts, objects):
+def test_deletes_per_window_never_exceed_limit(limits, bursts, objects):
     passed = {}
     for _, watch, count, passes in play(limits, bursts, objects):
         if passes:
@@ -34,7 +34,7 @@ def test_no_window_lets_more_pass_than_its_limit(limits, bursts, objects):
 
 
 @given(LIMITS, BURSTS, st.integers(0, 2000))
-def test_once_held_nothing_passes_until_somebody_decides(limits, bursts, objects):
+def test_hold_blocks_all_deletes_until_decided(limits, bursts, objects):
     was_held = False
     for _, watch, _, passes in play(limits, bursts, objects):
         assert watch.is_held == (was_held or not passes)
@@ -43,7 +43,7 @@ def test_once_held_nothing_passes_until_somebody_decides(limits, bursts, objects
 
 
 @given(LIMITS, st.integers(1, 50), st.integers(0, 2000))
-def test_what_is_within_the_count_is_never_held(limits, count, objects):
+def test_deletes_within_count_limit_are_never_held(limits, count, objects):
     _, passes = admit(
         DeleteCounter(), min(count, limits.count), limits, now=5.0, objects=lambda: objects
     )
@@ -51,7 +51,7 @@ def test_what_is_within_the_count_is_never_held(limits, count, objects):
 
 
 @given(LIMITS, st.integers(1, 10**6), st.booleans())
-def test_a_release_lets_the_rest_pass_and_a_rejection_counts_anew(limits, count, is_released):
+def test_release_admits_further_deletes_and_rejection_resets_count(limits, count, is_released):
     held = DeleteCounter(began_at=1.0, deletes=3, is_held=True)
     after = decide(held, limits, now=50.0, is_released=is_released)
     assert (after.is_held, after.deletes) == (False, 0)
@@ -60,5 +60,5 @@ def test_a_release_lets_the_rest_pass_and_a_rejection_counts_anew(limits, count,
 
 
 @given(st.builds(GuardLimits, count=st.just(0), percent=st.just(0), window_seconds=st.just(1)))
-def test_a_guard_that_is_off_holds_nothing(limits):
+def test_disabled_guard_holds_nothing(limits):
     assert admit(DeleteCounter(), 10**9, limits, now=1.0, objects=lambda: 0)[1]

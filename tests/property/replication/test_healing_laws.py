@@ -105,12 +105,12 @@ def fewest_copies(seed, factor, steps=400, **broken):
 
 
 @given(st.integers(min_value=0), st.integers(1, 4))
-def test_dropping_never_leaves_fewer_copies_than_must_exist(seed, factor):
+def test_dropping_copies_never_goes_below_replication_factor(seed, factor):
     assert fewest_copies(seed, factor) >= factor
 
 
 @pytest.mark.parametrize("broken", [{"marks_count": False}, {"disk_first": True}])
-def test_the_law_notices_a_node_that_breaks_the_protocol(broken):
+def test_model_detects_node_that_breaks_drop_protocol(broken):
     assert any(fewest_copies(seed, 2, **broken) < 2 for seed in range(3000))
 
 
@@ -131,7 +131,7 @@ def regions(draw):
 
 
 @given(regions(), st.floats(0, 4 * HOUR))
-def test_at_least_half_of_the_members_are_never_given_up(nodes, now):
+def test_plan_writes_off_at_most_half_of_members(nodes, now):
     plan = make_plan(nodes, now=now, rebuild_after_seconds=1800)
     assert 2 * len(plan.given_up) <= len(nodes)
     failed = {node.node_id: node.failed_since for node in nodes if node.failed_since is not None}
@@ -140,7 +140,7 @@ def test_at_least_half_of_the_members_are_never_given_up(nodes, now):
 
 
 @given(st.floats(0, 4 * HOUR), st.integers(1, 3))
-def test_more_than_a_third_that_failed_together_are_not_given_up(now, count):
+def test_simultaneous_failure_of_over_a_third_writes_off_no_member(now, count):
     alive = [NodeView(node_id=f"alive-{number}") for number in range(2 * count - 1)]
     failed = [NodeView(node_id=f"failed-{number}", failed_since=0.0) for number in range(count)]
     plan = make_plan([*alive, *failed], now=now, rebuild_after_seconds=1800)
@@ -149,7 +149,7 @@ def test_more_than_a_third_that_failed_together_are_not_given_up(now, count):
 
 
 @given(regions(), st.integers(0, 4))
-def test_a_move_brings_every_shard_to_its_new_holders(nodes, factor):
+def test_move_brings_every_shard_to_its_new_holders(nodes, factor):
     before = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     after = with_weight(before, nodes[0].node_id, 0.0)
     shards = {shard: Load(1, 10) for shard in range(0, SHARDS, 64)}
@@ -163,13 +163,13 @@ def test_a_move_brings_every_shard_to_its_new_holders(nodes, factor):
 
 
 @given(regions(), st.integers(0, 4))
-def test_nothing_moves_when_nothing_changes(nodes, factor):
+def test_unchanged_plan_moves_no_shards(nodes, factor):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     assert moves({1: Load(1, 1)}, plan, plan, factor) == []
 
 
 @given(regions(), st.integers(1, 4))
-def test_what_placement_cannot_keep_is_always_said(nodes, factor):
+def test_placement_violations_are_always_reported(nodes, factor):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     zones = {member.node_id: member.zone or member.node_id for member in plan.members}
     is_broken = False
@@ -180,7 +180,7 @@ def test_what_placement_cannot_keep_is_always_said(nodes, factor):
 
 
 @given(regions())
-def test_a_plan_asks_for_one_walk_and_then_is_content(nodes):
+def test_plan_triggers_one_walk_then_only_periodic_audits(nodes):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     assert next_walk(WalkHistory(), plan, now=0.0, interval_seconds=60)
     done = WalkHistory(plan_key=plan.key(), given_up=plan.given_up, ended_at=10.0)

@@ -22,7 +22,7 @@ figures = st.builds(
 
 
 @given(st.lists(seconds, min_size=1, max_size=200), st.floats(min_value=0.01, max_value=1.0))
-def test_a_percentile_is_right_to_a_twentieth(ages_seconds, share):
+def test_percentile_is_accurate_to_five_percent(ages_seconds, share):
     ages = Ages()
     for age_seconds in ages_seconds:
         ages.add(age_seconds)
@@ -31,7 +31,7 @@ def test_a_percentile_is_right_to_a_twentieth(ages_seconds, share):
 
 
 @given(st.lists(seconds, max_size=50), st.lists(seconds, max_size=50))
-def test_ages_that_were_counted_apart_are_as_those_counted_together(left, right):
+def test_merged_histograms_equal_single_histogram(left, right):
     apart, rest, whole = Ages(), Ages(), Ages()
     for counter, ages_seconds in ((apart, left), (rest, right), (whole, left + right)):
         for age_seconds in ages_seconds:
@@ -41,7 +41,7 @@ def test_ages_that_were_counted_apart_are_as_those_counted_together(left, right)
 
 
 @given(st.lists(figures, min_size=1, max_size=15))
-def test_a_longer_span_hides_no_trouble(spans):
+def test_rollup_keeps_maximum_lag_and_backlog(spans):
     whole = in_a_row(spans)
     assert whole.lag_seconds == max(
         (span.lag_seconds for span in spans if span.lag_seconds is not None), default=None
@@ -53,12 +53,12 @@ def test_a_longer_span_hides_no_trouble(spans):
 
 
 @given(st.lists(figures, max_size=15))
-def test_all_links_are_as_late_as_the_latest(links):
+def test_combined_lag_is_that_of_slowest_link(links):
     whole = together(links)
     assert whole.parked == sum(link.parked for link in links)
     assert (whole.lag_seconds or 0) == max((link.lag_seconds or 0 for link in links), default=0)
 
 
-def test_a_link_that_does_nothing_has_no_lag():
+def test_idle_link_has_no_lag():
     assert Figures().lag_seconds is None
     assert Ages().percentile(0.5) is None

@@ -1,4 +1,4 @@
-"""What clients write here is never replaced by an import; all else ends as it is at the source."""
+"""An import never replaces client writes; everything else converges to the source."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -22,7 +22,7 @@ def listed(tag, version=""):
 
 
 @given(EVENTS)
-def test_the_last_walk_leaves_what_clients_wrote_and_brings_the_rest(events):
+def test_import_keeps_client_writes_and_fetches_the_rest(events):
     """Kills: comparing tags only, taking a delete for nothing, keeping what was imported once."""
     there, held, written_here = TAGS[0], None, None
     for kind, tag in [*events, ("walk", "")]:
@@ -36,7 +36,7 @@ def test_the_last_walk_leaves_what_clients_wrote_and_brings_the_rest(events):
 
 
 @given(st.lists(st.sampled_from(TAGS), min_size=1, max_size=8), st.data())
-def test_versions_arrive_once_and_in_order_however_often_the_walk_breaks_off(tags, data):
+def test_interrupted_import_fetches_versions_once_and_in_order(tags, data):
     there = [listed(tag, str(place)) for place, tag in enumerate(tags)]
     here = []
     for _ in range(len(tags) + 1):

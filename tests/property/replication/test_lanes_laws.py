@@ -54,7 +54,7 @@ def test_every_event_is_delivered_retried_or_parked(batch, codes):
 
 
 @given(batches, st.lists(st.sampled_from([*CODES, None]), min_size=12, max_size=12))
-def test_only_what_the_peer_took_counts_as_delivered(batch, codes):
+def test_only_events_accepted_by_peer_count_as_delivered(batch, codes):
     done = settled(batch, codes)
     expected = [
         s.position for s, code in zip(batch, codes, strict=False) if code in DELIVERED_CODES
@@ -63,7 +63,7 @@ def test_only_what_the_peer_took_counts_as_delivered(batch, codes):
 
 
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
-def test_a_failing_event_is_parked_after_the_last_attempt_and_not_before(batch, attempts):
+def test_failing_event_is_parked_after_the_last_attempt_and_not_before(batch, attempts):
     done = settled(batch, ["retry"] * len(batch), {sent.position: attempts for sent in batch})
     is_parked = attempts + 1 >= ATTEMPTS_MAX
     assert len(done.parked if is_parked else done.retry) == len(batch)
@@ -72,7 +72,7 @@ def test_a_failing_event_is_parked_after_the_last_attempt_and_not_before(batch, 
 
 
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
-def test_what_waits_for_an_upgrade_is_never_parked(batch, attempts):
+def test_event_needing_upgrade_is_never_parked(batch, attempts):
     tried = {sent.position: attempts for sent in batch}
     done = settled(batch, ["parked"] * len(batch), tried, reason="needs_upgrade: why")
     assert len(done.retry) == len(batch)
@@ -80,7 +80,7 @@ def test_what_waits_for_an_upgrade_is_never_parked(batch, attempts):
 
 
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
-def test_what_has_arrived_in_part_goes_on_at_once_and_is_never_parked(batch, attempts):
+def test_partial_transfer_is_retried_without_counting_an_attempt(batch, attempts):
     tried = {sent.position: attempts for sent in batch}
     done = settled(batch, [UNFINISHED_CODE] * len(batch), tried)
     assert not done.parked and not done.acked
@@ -88,7 +88,7 @@ def test_what_has_arrived_in_part_goes_on_at_once_and_is_never_parked(batch, att
 
 
 @given(batches, batches)
-def test_answers_about_other_events_change_nothing(batch, others):
+def test_results_for_other_events_are_ignored(batch, others):
     mine = {(sent.actor, sent.seq) for sent in batch}
     strangers = [
         ItemResult(actor=sent.actor, seq=sent.seq, code="applied")
@@ -100,7 +100,7 @@ def test_answers_about_other_events_change_nothing(batch, others):
 
 
 @given(st.integers(1, 10_000), st.integers())
-def test_waits_grow_to_a_cap_and_are_never_zero(attempt, seed):
+def test_backoff_is_positive_and_capped(attempt, seed):
     wait = back_off_seconds(attempt, random.Random(seed))
     assert 0.25 <= wait <= CAP_SECONDS
     assert 0 < lane_back_off(attempt, random.Random(seed)) <= LANE_BACK_OFF_CAP_SECONDS

@@ -1,4 +1,4 @@
-"""What nodes and regions say of their links, also when they lie."""
+"""Link reports of nodes and regions, including invalid ones."""
 
 import json
 
@@ -30,14 +30,14 @@ anything = st.recursive(
 
 
 @given(st.lists(words, max_size=20))
-def test_words_arrive_as_they_were_said(said):
+def test_link_reports_round_trip_through_json(said):
     travelled = json.loads(json.dumps([word.to_json() for word in said]))
     assert links_from_json(travelled) == said
 
 
 @settings(max_examples=60)
 @given(anything | st.lists(st.tuples(*[anything] * 9).map(list), max_size=3))
-def test_what_is_no_word_is_refused_and_breaks_nothing(told):
+def test_arbitrary_link_report_is_valid_or_rejected(told):
     try:
         found = links_from_json(told)
     except ValueError:
@@ -46,7 +46,7 @@ def test_what_is_no_word_is_refused_and_breaks_nothing(told):
 
 
 @given(st.lists(st.lists(words, max_size=5), max_size=5))
-def test_a_region_tells_no_reasons_and_only_of_whom_the_other_may_hear(nodes):
+def test_region_report_omits_errors_and_undisclosed_destinations(nodes):
     mine = [word for said in nodes for word in said if word.kind == "region"]
     may_know = frozenset(word.destination for word in mine[::2])
     told = of_region(nodes, may_know)
@@ -56,6 +56,6 @@ def test_a_region_tells_no_reasons_and_only_of_whom_the_other_may_hear(nodes):
     assert sum(word.waiting for word in told) == sum(word.waiting for word in known)
 
 
-def test_too_many_words_are_refused():
+def test_too_many_link_reports_are_rejected():
     with pytest.raises(ValueError, match="list"):
         links_from_json([ReportedLink(kind="region", destination="a").to_json()] * 501)

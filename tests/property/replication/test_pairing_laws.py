@@ -11,25 +11,25 @@ moments = st.integers(0, 200)
 
 
 @given(texts, texts, texts, texts)
-def test_a_token_says_again_what_it_said(invite_id, secret, region, endpoint):
+def test_pairing_token_round_trips_through_text(invite_id, secret, region, endpoint):
     token = PairingToken(invite_id=invite_id, secret=secret, region=region, endpoint=endpoint)
     assert PairingToken.from_text(f"  {token.to_text()}\n") == token
 
 
 @given(st.text(max_size=60))
-def test_another_text_is_refused(text):
+def test_malformed_pairing_token_is_rejected(text):
     with pytest.raises(BadToken):
         PairingToken.from_text(text)
 
 
 @given(moments, moments)
-def test_each_side_accepts_what_the_other_signs_with(here_ms, there_ms):
+def test_signing_key_is_accepted_throughout_rotation(here_ms, there_ms):
     """Finds: a side that signs with a key before it is accepted, or after it is not."""
     rotated = Keys("old").rotated("new", 0, 100)
     assert rotated.signing(here_ms) in rotated.accepted(there_ms)
     assert Keys("old").signing(here_ms) in rotated.accepted(there_ms)
 
 
-def test_the_next_rotation_ends_the_oldest_key():
+def test_second_rotation_retires_oldest_key():
     twice = Keys("old").rotated("new", 0, 100).rotated("newest", 200, 100)
     assert set(twice.accepted(200)) == {"new", "newest"}

@@ -1,4 +1,4 @@
-"""What may be forgotten. Kills: a tombstone that goes too soon, a value that shows again."""
+"""Tombstone purging. Kills: a tombstone purged too soon, a deleted value that reappears."""
 
 from collections import defaultdict
 
@@ -152,7 +152,7 @@ RIVAL_ON_ITS_WAY = [
 @settings(max_examples=300, deadline=None)
 @example(RIVAL_ON_ITS_WAY)
 @given(st.lists(acts, min_size=10, max_size=40))
-def test_no_delete_comes_back_whatever_is_told_trimmed_and_forgotten_when(story):
+def test_deleted_key_never_resurrects_in_any_interleaving(story):
     told = Story()
     for act in story:
         if act[0] not in ("send", "tell") or act[1] != act[2]:
@@ -176,7 +176,7 @@ values = st.lists(
 
 
 @given(values, st.sets(st.integers(0, 4)))
-def test_forgetting_changes_nothing_that_readers_see(siblings, settled):
+def test_purging_siblings_does_not_change_visible_version(siblings, settled):
     going = forgettable(siblings, lambda s: siblings.index(s) in settled)
     before = winner(siblings)
     after = winner([s for s in siblings if s not in going])
@@ -186,7 +186,7 @@ def test_forgetting_changes_nothing_that_readers_see(siblings, settled):
 
 
 @given(st.lists(frontiers, min_size=1, max_size=4))
-def test_what_is_stable_is_with_everyone(known):
+def test_stable_changes_are_applied_on_every_member(known):
     own, *others = [MemberProgress(writers=frozenset(), frontiers=f, settled={}) for f in known]
     found = common_progress(own, {str(number): told for number, told in enumerate(others)})
     for actor, seq in found.stable.items():
@@ -194,7 +194,7 @@ def test_what_is_stable_is_with_everyone(known):
 
 
 @given(frontiers, frontiers)
-def test_nothing_is_stable_while_a_member_is_silent(own, other):
+def test_nothing_is_stable_until_every_member_reports(own, other):
     heard = MemberProgress(writers=frozenset(), frontiers=other, settled={})
     found = common_progress(MemberProgress(frontiers=own), {"a": heard, "b": None})
     assert found.silent == ("b",)
@@ -202,7 +202,7 @@ def test_nothing_is_stable_while_a_member_is_silent(own, other):
 
 
 @given(st.integers(1, 9), st.data())
-def test_two_parts_never_evict_each_other(registered, data):
+def test_two_partitions_never_evict_each_other(registered, data):
     mine = data.draw(st.integers(1, registered))
     evicted = data.draw(st.integers(0, registered - 1))
     theirs = registered - mine
@@ -213,19 +213,19 @@ def test_two_parts_never_evict_each_other(registered, data):
 
 
 @given(st.sets(st.integers(1, 30)))
-def test_ranges_hold_exactly_their_numbers_and_never_touch(numbers):
+def test_ranges_contain_exactly_their_numbers_and_are_never_adjacent(numbers):
     found = ranges_of(numbers)
     assert {n for low, high in found for n in range(low, high + 1)} == numbers
     assert all(high + 1 < low for (_, high), (low, _) in zip(found, found[1:], strict=False))
 
 
 @given(st.integers(0, 9), st.integers(0, 9))
-def test_no_limit_is_exceeded_by_what_is_not_limited(limit, waiting):
+def test_unset_limits_are_never_exceeded(limit, waiting):
     beyond = exceeded(Limits(events=limit), events=waiting, size_bytes=10**15, age_seconds=10**9)
     assert bool(beyond) == (0 < limit < waiting)
 
 
-def test_a_writer_that_only_others_log_is_remote():
+def test_writer_owned_by_no_member_is_remote():
     ours = MemberProgress(writers=frozenset({1}), settled={1: 5, 9: 2})
     theirs = MemberProgress(writers=frozenset({2}), settled={2: 5})
     assert remote_writers([ours, theirs]) == {9}
@@ -256,7 +256,7 @@ unheard = st.builds(
 
 
 @given(answers, st.lists(answers, max_size=2), unheard)
-def test_nothing_old_goes_straight_back_where_it_is_unknown_or_was_replaced(first, rest, value):
+def test_unknown_or_replaced_version_is_not_rewritten_on_rejoin(first, rest, value):
     known = Known(first, tuple(rest))
     fate = judge(known, value)
     if not known.any("has_version"):

@@ -18,12 +18,12 @@ def test_two_majorities_always_share_a_member(count):
 
 
 @given(members)
-def test_a_majority_is_the_least_that_does(count):
+def test_quorum_is_the_smallest_majority(count):
     assert 2 * (acks_needed(ReplicationMode.QUORUM, count) - 1) <= count
 
 
 @given(members)
-def test_modes_ask_for_more_in_their_order(count):
+def test_required_acks_grow_from_async_to_quorum_to_sync(count):
     asynchronous, quorum, synchronous = (
         acks_needed(mode, count)
         for mode in (
@@ -40,7 +40,7 @@ steps = st.lists(st.tuples(st.sampled_from(["ack", "fail"]), nodes), max_size=12
 
 
 @given(st.integers(1, 4), st.lists(nodes, max_size=8), st.sampled_from("abcd"))
-def test_a_member_that_lost_its_disk_confirms_nothing_before_or_after(needed, acks, lost):
+def test_acks_from_member_that_lost_its_disk_never_count(needed, acks, lost):
     tracker = AckTracker(needed=needed, members=["a", "b", "c", "d"])
     for node in acks:
         tracker.ack(node)
@@ -50,7 +50,7 @@ def test_a_member_that_lost_its_disk_confirms_nothing_before_or_after(needed, ac
 
 
 @given(st.integers(1, 4), steps)
-def test_the_tracker_agrees_with_counting_first_answers(needed, answers):
+def test_tracker_counts_only_first_response_of_each_member(needed, answers):
     tracker = AckTracker(needed=needed, members=["a", "b", "c", "d"])
     first = {}
     for kind, node in answers:

@@ -1,4 +1,4 @@
-"""A window never closes, never exceeds the whole, and finds its way back."""
+"""A send window never closes, never exceeds its full size, and recovers."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -22,21 +22,21 @@ def played(moves, window=None):
 
 
 @given(steps, st.integers(1, 1000))
-def test_something_always_goes_and_never_more_than_the_whole(moves, whole):
+def test_window_stays_between_floor_and_full_size(moves, whole):
     window, _ = played(moves)
     assert LIMITS.floor_share <= window.share <= 1.0
     assert 1 <= window.of(whole) <= whole
 
 
 @given(steps)
-def test_a_busy_destination_gets_half(moves):
+def test_busy_response_halves_window(moves):
     window, now = played(moves)
     halved = after_busy(window, now=now, limits=LIMITS)
     assert halved.share == max(LIMITS.floor_share, window.share / 2)
 
 
 @given(steps)
-def test_quick_batches_open_the_window_in_bounded_time(moves):
+def test_fast_batches_open_window_in_bounded_time(moves):
     window, _ = played(moves)
     count = int(1 / LIMITS.step_share) + 1
     now = window.moved_at
@@ -48,20 +48,20 @@ def test_quick_batches_open_the_window_in_bounded_time(moves):
 
 
 @given(steps, st.floats(0, 1.9))
-def test_it_grows_once_in_an_interval(moves, gap):
+def test_window_grows_at_most_once_per_interval(moves, gap):
     window, now = played([*moves, (LIMITS.interval_seconds, "quick")])
     again = after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
     assert again.share == window.share or window.moved_at != now
 
 
 @given(steps)
-def test_slow_batches_do_not_widen_it(moves):
+def test_slow_batches_do_not_widen_window(moves):
     window, now = played(moves)
     later = now + LIMITS.interval_seconds * 2
     slow = after_batch(window, took_seconds=LIMITS.slow_seconds + 0.1, now=later, limits=LIMITS)
     assert slow.share == window.share
 
 
-def test_a_destination_that_came_back_begins_with_a_tenth():
+def test_recovered_destination_starts_with_a_tenth_of_the_window():
     window = recovering(now=5.0, limits=LIMITS)
     assert (window.of(500), Window().of(500)) == (50, 500)

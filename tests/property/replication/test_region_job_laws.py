@@ -10,7 +10,7 @@ NAMES = st.text(max_size=20)
 
 
 @given(NAMES, NODES, st.sampled_from(["", "node-1", "gone"]))
-def test_all_nodes_name_the_same_one_that_is_alive(job, alive, last):
+def test_all_nodes_choose_the_same_live_worker(job, alive, last):
     chosen = worker_of(job, alive, last)
     assert chosen in alive
     assert chosen == worker_of(job, sorted(alive, reverse=True), last)
@@ -18,21 +18,21 @@ def test_all_nodes_name_the_same_one_that_is_alive(job, alive, last):
 
 
 @given(NAMES, NODES)
-def test_a_job_moves_only_when_its_node_is_gone(job, alive):
+def test_job_moves_only_when_its_node_is_gone(job, alive):
     chosen = worker_of(job, alive, "")
     for other in alive - {chosen}:
         assert worker_of(job, alive - {other}, "") == chosen
 
 
 @given(st.integers(0, 10**6), st.integers(0, 10**6), st.integers(0, 10**6))
-def test_progress_grows_and_is_whole_only_at_the_end(done, more, total):
+def test_progress_is_monotonic_and_100_only_when_done(done, more, total):
     before = share_done(done, total, is_over=False)
     assert 0 <= before <= share_done(done + more, total, is_over=False) <= 99
     assert share_done(done, total, is_over=True) == 100
 
 
 @given(st.integers(0, 10**6), st.integers(1, 10**6), st.floats(0.1, 10**6))
-def test_what_is_left_shrinks_to_nothing(done, total, worked_seconds):
+def test_estimated_time_left_decreases_to_zero(done, total, worked_seconds):
     left = seconds_left(done, total, worked_seconds)
     assert (left is None) == (done == 0)
     if left is not None:
@@ -42,5 +42,5 @@ def test_what_is_left_shrinks_to_nothing(done, total, worked_seconds):
 
 
 @given(st.sampled_from(Wish), st.booleans())
-def test_a_job_that_is_done_stays_done(wish, is_done):
+def test_job_that_is_done_stays_done(wish, is_done):
     assert (state_of(wish, is_done=is_done) == "done") == is_done

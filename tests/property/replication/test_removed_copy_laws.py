@@ -1,4 +1,4 @@
-"""A copy that rules take away and bring back ends in one state, and nothing else goes with it."""
+"""A copy that rules remove and restore converges, and no other version is affected."""
 
 import random
 from dataclasses import replace
@@ -39,7 +39,7 @@ def states(siblings):
 
 @settings(max_examples=200)
 @given(stories(), st.randoms(use_true_random=False))
-def test_any_order_and_number_of_decisions_ends_in_one_state(story, rng: random.Random):
+def test_removals_and_restores_converge_in_any_order(story, rng: random.Random):
     _, told = story
     delivered = told + rng.choices(told, k=3)
     rng.shuffle(delivered)
@@ -47,14 +47,14 @@ def test_any_order_and_number_of_decisions_ends_in_one_state(story, rng: random.
 
 
 @given(stories())
-def test_no_decision_changes_what_was_written_or_seen(story):
+def test_removal_and_restore_preserve_stamps_and_context(story):
     writes, told = story
     assert {s.stamp for s in joined(told)} == {s.stamp for s in joined(writes)}
     assert key_context(joined(told)) == key_context(joined(writes))
 
 
 @given(stories())
-def test_a_copy_that_is_taken_away_hides_nothing_that_was_written_beside_it(story):
+def test_removed_copy_does_not_hide_concurrent_writes(story):
     _, told = story
     state = joined(told)
     present = [s for s in state if not s.is_away]
@@ -67,7 +67,7 @@ def test_a_copy_that_is_taken_away_hides_nothing_that_was_written_beside_it(stor
 
 
 @given(stories())
-def test_the_same_version_comes_back_when_that_is_decided_later(story):
+def test_later_restore_brings_back_same_version(story):
     writes, told = story
     for sibling in joined(told):
         if sibling.is_away:
@@ -78,7 +78,7 @@ def test_the_same_version_comes_back_when_that_is_decided_later(story):
 
 
 @given(st.integers(0, 2**58), st.booleans())
-def test_a_decision_is_read_back_from_its_number(hlc, is_here):
+def test_placement_decision_round_trips_through_its_number(hlc, is_here):
     number = placed(hlc, is_here=is_here)
     assert (decided_hlc(number), is_away(number)) == (hlc, not is_here)
     assert number < 2**63

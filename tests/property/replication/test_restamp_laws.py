@@ -1,4 +1,4 @@
-"""A member that shows something else than a change says what the change has to stand above.
+"""A member that serves a newer version reports what a change must be restamped above.
 
 What follows for writes that a majority confirms: a change that no member reports something newer
 about is what readers see at each of them, and one that is stamped again above all that was
@@ -34,7 +34,7 @@ changes = st.builds(
 
 @settings(max_examples=300)
 @given(states(), changes)
-def test_nothing_newer_means_that_readers_see_the_change(state, change):
+def test_no_newer_version_is_reported_exactly_when_change_is_visible(state, change):
     arrived = join(state, change).siblings
     is_seen = latest(arrived) == change
     assert (newer_than(arrived, change) is None) == is_seen
@@ -42,7 +42,7 @@ def test_nothing_newer_means_that_readers_see_the_change(state, change):
 
 @settings(max_examples=300)
 @given(states(), states(), changes)
-def test_a_change_above_all_that_was_reported_is_seen_everywhere(here, there, change):
+def test_change_restamped_above_all_reports_is_visible_everywhere(here, there, change):
     reports = [newer_than(join(s, change).siblings, change) for s in (here, there)]
     found = [report for report in reports if report is not None]
     hlc = max([change.stamp.hlc, *(report.hlc for report in found)]) + 1
@@ -57,7 +57,7 @@ def test_a_change_above_all_that_was_reported_is_seen_everywhere(here, there, ch
 
 
 @given(states(), changes)
-def test_what_was_written_over_a_change_is_not_newer_than_it(state, change):
+def test_causal_overwrite_is_not_reported_as_newer(state, change):
     arrived = join(state, change).siblings
     over = Sibling(Stamp(1, 100, 0), key_context(arrived))
     assert newer_than(join(arrived, over).siblings, change) is None

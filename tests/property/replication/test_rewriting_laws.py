@@ -60,7 +60,7 @@ def event(kind=EventKind.PUT_OBJECT, key="a/x", **fields):
 
 
 @given(st.uuids(), bucket_names, bucket_names)
-def test_a_bucket_that_comes_back_is_the_one_that_went(life, here, there):
+def test_incarnation_mapping_between_regions_is_reversible(life, here, there):
     """Finds: a mapping that is not its own inverse, so that each exchange makes a new bucket."""
     out, back = Passage(HERE, here, THERE, there), Passage(THERE, there, HERE, here)
     moved = out.incarnation(str(life))
@@ -69,7 +69,7 @@ def test_a_bucket_that_comes_back_is_the_one_that_went(life, here, there):
 
 
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys, st.randoms())
-def test_the_rule_that_decides_is_the_highest_that_matches(found, key, rng):
+def test_highest_priority_matching_rule_is_chosen(found, key, rng):
     shuffled = list(found)
     rng.shuffle(shuffled)
     chosen = choose(by_rank(shuffled), event(key=key), own_region=HERE)
@@ -78,14 +78,14 @@ def test_the_rule_that_decides_is_the_highest_that_matches(found, key, rng):
 
 
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys)
-def test_what_was_written_there_never_goes_back(found, key):
+def test_change_is_never_sent_back_to_its_origin_region(found, key):
     written_there = event(key=key, origin_region=THERE)
     assert choose(found, written_there, own_region=HERE) is None
     assert choose_leaving(found, written_there, own_region=HERE) is None
 
 
 @given(st.lists(keys, unique=True), st.text("ab/", max_size=3), st.text("ab/", max_size=3))
-def test_two_keys_never_get_one_name(found, old, new):
+def test_prefix_transform_never_maps_two_keys_to_one(found, old, new):
     wanted = ReplicationFilter.prefix(old)
     steps = ({"kind": "prefix", "from": old, "to": new},)
     check_steps(steps, wanted)
@@ -94,13 +94,13 @@ def test_two_keys_never_get_one_name(found, old, new):
     assert len({new_key(key, rule) for key in sent}) == len(sent)
 
 
-def test_a_prefix_that_is_taken_from_some_keys_only_is_refused():
+def test_prefix_transform_that_could_cause_collisions_is_rejected():
     with pytest.raises(BadTransform, match="two keys could map to the same"):
         check_steps([{"kind": "prefix", "from": "a/", "to": ""}], ReplicationFilter.prefix("a"))
 
 
 @given(st.sampled_from([k for k in EventKind if "register" not in k]))
-def test_identity_time_and_history_never_change(kind):
+def test_transforms_preserve_identity_time_and_context(kind):
     payload = {"value": {"a": "1"}, "of_actor": 1, "of_seq": 1, "incarnations": []}
     given_event = event(kind, payload=payload, context=VectorClock({1: 1}))
     steps = ({"kind": "tags", "remove": ["a"]}, {"kind": "prefix", "from": "", "to": "x/"})
@@ -126,7 +126,7 @@ def test_headers_metadata_tags_and_class_are_changed_in_order():
 
 
 @given(st.sampled_from(["null", "v1"]), st.booleans(), st.integers(0, 99))
-def test_a_copy_is_taken_away_and_brought_back_as_the_same_version(version, hides, decided):
+def test_copy_is_removed_and_restored_as_same_version(version, hides, decided):
     sent = event(version_id=version, context=VectorClock({9: 4}), payload={"size": 3, "etag": "e"})
     away = withdrawal(sent, decided, hides_older=hides)
     again = restoration(sent, decided)
@@ -139,7 +139,7 @@ def test_a_copy_is_taken_away_and_brought_back_as_the_same_version(version, hide
     assert away.payload["placed"] < again.payload["placed"]
 
 
-def test_tags_that_were_changed_before_a_rule_was_edited_take_nothing_away():
+def test_tag_change_before_rule_edit_removes_no_copy():
     rule = Rule(
         name="r",
         bucket="photos",
@@ -154,7 +154,7 @@ def test_tags_that_were_changed_before_a_rule_was_edited_take_nothing_away():
 
 
 @given(st.lists(rules, max_size=3, unique_by=lambda rule: rule.name), rules, keys)
-def test_an_edited_rule_leaves_behind_what_no_rule_is_about_any_more(ranked, former, key):
+def test_edited_rule_abandons_only_objects_that_no_rule_matches(ranked, former, key):
     sent = event(key=key)
     found = choose_former([former], ranked, sent, own_region=HERE)
     is_meant = any(rule.filter.accepts(facts_of(sent)) for rule in ranked)
@@ -176,12 +176,12 @@ def test_an_edited_rule_leaves_behind_what_no_rule_is_about_any_more(ranked, for
         ({"transforms": ({"kind": "custom", "name": "f", "x": 1},)}, "has no option x"),
     ],
 )
-def test_a_rule_that_cannot_work_says_why(fields, message):
+def test_invalid_rule_is_rejected_with_reason(fields, message):
     with pytest.raises(ValueError, match=message):
         check_rule(Rule(name="r", bucket="photos", region=THERE, **fields), [])
 
 
-def test_a_bucket_goes_to_one_bucket_of_a_region():
+def test_bucket_has_one_destination_bucket_per_region():
     first = Rule(name="a", bucket="photos", region=THERE, destination_bucket="copies")
     with pytest.raises(ValueError, match="the rule a already"):
         check_rule(Rule(name="b", bucket="photos", region=THERE), [first])

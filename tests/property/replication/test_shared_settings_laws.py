@@ -61,7 +61,7 @@ offered = st.lists(offers, max_size=6, unique_by=lambda offer: (offer.home, offe
 
 
 @given(kinds, names)
-def test_a_register_comes_back_as_the_one_that_it_was(share, name):
+def test_shared_register_name_round_trips_between_regions(share, name):
     at_home = register_of(share, name, "")
     abroad = exported_name(*at_home, own=OWN)
     assert abroad == register_of(share, name, OWN) == local_name(*abroad, own=OTHER)
@@ -74,7 +74,7 @@ def test_a_register_comes_back_as_the_one_that_it_was(share, name):
     assert share_from(*abroad, own="ap-south-1", sender=OTHER) is None
 
 
-def test_a_pairing_key_never_leaves_and_is_never_replaced():
+def test_pairing_key_is_never_shared_or_replaced():
     pair, s3 = {"pairing_key": "sealed"}, {"kind": "s3"}
     assert share_to(REGION_SCOPE, OTHER, pair, to=OTHER) is None
     for value, known in ((pair, None), (s3, pair), (None, pair)):
@@ -84,7 +84,7 @@ def test_a_pairing_key_never_leaves_and_is_never_replaced():
 
 
 @given(offered, st.sets(names), st.randoms())
-def test_what_a_region_has_of_its_own_stays_whatever_others_share(found, own_names, rng):
+def test_shared_regions_never_override_local_ones(found, own_names, rng):
     decided = decide_regions(found, own=OWN, own_names=own_names)
     shuffled = rng.sample(found, len(found))
     assert decide_regions(shuffled, own=OWN, own_names=own_names) == decided
@@ -97,7 +97,7 @@ def test_what_a_region_has_of_its_own_stays_whatever_others_share(found, own_nam
 
 
 @given(offered, st.sets(names.filter(lambda name: name != OWN)), st.randoms())
-def test_rules_act_only_where_they_lead_to_what_is_known_here(found, known, rng):
+def test_shared_rule_applies_only_if_its_destination_is_known(found, known, rng):
     regions = dict.fromkeys(known, "")
     decided = decide_rules(found, own=OWN, own_rules=[], regions=regions)
     shuffled = rng.sample(found, len(found))
@@ -115,12 +115,12 @@ def test_rules_act_only_where_they_lead_to_what_is_known_here(found, known, rng)
 
 
 @given(wishes, wishes)
-def test_both_regions_come_to_the_same_agreement(ours, theirs):
+def test_agreed_shares_are_the_intersection_of_both_sides(ours, theirs):
     assert agreed(ours, theirs) == agreed(theirs, ours)
     assert set(agreed(ours, theirs)) == set(ours) & set(theirs)
 
 
-def test_rules_are_not_shared_without_the_regions_to_which_they_lead():
+def test_sharing_rules_requires_sharing_regions():
     with pytest.raises(ValueError, match="share regions too"):
         check_shares(["rules"])
     with pytest.raises(ValueError, match="cannot be shared"):

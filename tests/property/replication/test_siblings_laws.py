@@ -43,7 +43,7 @@ def joined(writes):
 
 @settings(max_examples=150)
 @given(histories(), st.randoms(use_true_random=False))
-def test_any_order_and_number_of_deliveries_ends_in_one_state(writes, rng: random.Random):
+def test_siblings_converge_under_reordered_and_duplicate_delivery(writes, rng: random.Random):
     expected = joined(writes)
     delivered = writes + rng.choices(writes, k=3)
     rng.shuffle(delivered)
@@ -52,7 +52,7 @@ def test_any_order_and_number_of_deliveries_ends_in_one_state(writes, rng: rando
 
 @settings(max_examples=150)
 @given(histories())
-def test_the_set_is_what_no_other_write_had_seen(writes):
+def test_siblings_are_the_writes_no_other_write_has_seen(writes):
     dumb = {
         w.stamp
         for w in writes
@@ -62,7 +62,7 @@ def test_the_set_is_what_no_other_write_had_seen(writes):
 
 
 @given(histories())
-def test_a_state_joined_with_itself_stays(writes):
+def test_join_is_idempotent(writes):
     state = joined(writes)
     for sibling in state:
         again = join(state, sibling)
@@ -70,13 +70,13 @@ def test_a_state_joined_with_itself_stays(writes):
 
 
 @given(histories())
-def test_the_context_covers_every_write(writes):
+def test_context_covers_every_write(writes):
     context = key_context(joined(writes))
     assert all(context.covers(w.stamp.actor, w.stamp.seq) for w in writes)
 
 
 @given(histories())
-def test_a_write_over_a_state_replaces_all_of_it(writes):
+def test_write_with_full_context_replaces_all_siblings(writes):
     state = joined(writes)
     write = Sibling(Stamp(9, 1, 0), key_context(state))
     result = join(state, write)
@@ -85,7 +85,7 @@ def test_a_write_over_a_state_replaces_all_of_it(writes):
 
 
 @given(histories(), st.randoms(use_true_random=False), st.sampled_from(STRATEGIES))
-def test_the_winner_is_a_function_of_the_set(writes, rng: random.Random, strategy):
+def test_winner_does_not_depend_on_sibling_order(writes, rng: random.Random, strategy):
     state = list(joined(writes))
     first = resolve(state, strategy)
     rng.shuffle(state)
@@ -96,7 +96,7 @@ def test_the_winner_is_a_function_of_the_set(writes, rng: random.Random, strateg
 
 
 @given(histories())
-def test_the_last_write_wins_is_what_readers_see(writes):
+def test_readers_see_the_last_write_wins_winner(writes):
     state = joined(writes)
     assert resolve(state, ConflictResolution.LAST_WRITE_WINS).winner == winner(state)
 

@@ -1,4 +1,4 @@
-"""A difference holds both texts, whatever they are, and is as short as it can be."""
+"""A diff contains both texts, whatever they are, and is minimal."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -19,7 +19,7 @@ texts = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12)
 
 
 @given(texts, texts)
-def test_both_texts_can_be_read_from_their_difference(old, new):
+def test_both_texts_can_be_recovered_from_diff(old, new):
     found = difference(old, new)
     assert [line.text for line in found if line.kind != "new"] == old
     assert [line.text for line in found if line.kind != "old"] == new
@@ -27,7 +27,7 @@ def test_both_texts_can_be_read_from_their_difference(old, new):
     assert [x for x in changed if x.kind != "same"] == [x for x in found if x.kind != "same"]
 
 
-def test_one_line_in_the_middle_is_all_that_changed():
+def test_diff_of_one_changed_line_shows_three_lines_of_context():
     old = [str(number) for number in range(20)]
     found = shortened(difference(old, [*old[:10], "new", *old[11:]]))
     kinds = ["gap", *["same"] * 3, "old", "new", *["same"] * 3, "gap"]
@@ -35,21 +35,21 @@ def test_one_line_in_the_middle_is_all_that_changed():
     assert found[0] == Line("gap", "7")
 
 
-def test_a_long_text_is_compared_in_bounded_time():
+def test_long_text_is_compared_in_bounded_time():
     count = int(conflict_choices.CELLS_MAX**0.5) + 1
     found = difference(["a", "b"] * count, ["b", "a", "c"] * count)
     assert sum(line.kind == "old" for line in found) == 2 * count
 
 
 @given(st.text(min_size=1, max_size=400), st.integers(1, 30))
-def test_a_key_beside_another_is_a_key(key, number):
+def test_key_for_losing_version_is_valid_and_distinct(key, number):
     key = key.encode(errors="ignore").decode()[:340] or "k"
     beside = key_for_loser(key, "eu-west-1", number)
     assert beside != key and 0 < len(beside.encode()) <= KEY_BYTES_MAX
     assert beside.rpartition("/")[0] == key.rpartition("/")[0]
 
 
-def test_the_other_value_keeps_its_folder_and_its_type():
+def test_key_for_losing_version_keeps_folder_and_extension():
     assert key_for_loser("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
     assert key_for_loser("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
     assert folders_of("a/b/c/d/e") == ["a/b/c/d/", "a/b/c/", "a/b/", ""]
@@ -69,7 +69,7 @@ def test_the_other_value_keeps_its_folder_and_its_type():
     ),
     st.data(),
 )
-def test_a_rule_like_a_choice_makes_that_choice(values, data):
+def test_rule_derived_from_a_choice_reproduces_it(values, data):
     chosen = data.draw(st.integers(0, len(values) - 1))
     rule = rule_like(chosen, values)
     if rule:

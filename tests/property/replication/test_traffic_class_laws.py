@@ -60,7 +60,7 @@ def run(transfers, link_rate, rule_rate):
 
 @settings(deadline=None)
 @given(transfers, rates, rates)
-def test_no_window_has_more_than_the_limit_a_burst_and_what_was_waited_for(
+def test_traffic_never_exceeds_rate_plus_burst_and_chunks_in_flight(
     transfers, link_rate, rule_rate
 ):
     sent = run(transfers, link_rate, rule_rate)
@@ -81,7 +81,7 @@ def test_no_window_has_more_than_the_limit_a_burst_and_what_was_waited_for(
 
 @settings(deadline=None)
 @given(transfers, rates)
-def test_everything_is_sent_in_the_time_that_the_limit_needs(transfers, rate):
+def test_transfers_use_the_full_bandwidth_limit(transfers, rate):
     sent = run([(c, False, sizes, 0.0) for c, _, sizes, _ in transfers], rate, rate)
     total = sum(size for _, _, sizes, _ in transfers for size in sizes)
     assert sum(size for _, size, *_ in sent) == total
@@ -91,7 +91,7 @@ def test_everything_is_sent_in_the_time_that_the_limit_needs(transfers, rate):
 
 
 @given(st.sets(classes, min_size=1), rates, st.floats(0.1, 100))
-def test_who_waits_gets_its_share_whoever_else_does(owing, rate, seconds):
+def test_every_waiting_traffic_class_gets_its_weighted_share(owing, rate, seconds):
     levels = {}
     for traffic in owing:
         levels, _ = take(levels, [Bound("link", rate)], traffic, 1e9, now=0.0)
@@ -103,14 +103,14 @@ def test_who_waits_gets_its_share_whoever_else_does(owing, rate, seconds):
 
 
 @given(rates, st.floats(-1e6, 1e6), st.floats(-1e6, 1e6))
-def test_a_clock_that_jumps_neither_stops_the_flow_nor_opens_it(rate, before, after):
+def test_clock_jump_neither_stalls_traffic_nor_lifts_limit(rate, before, after):
     level = refilled(Level(updated_at=before), rate, after)
     assert 0 <= level.saved_bytes <= rate * BURST_SECONDS
     later = max(after, level.updated_at) + 10
     assert refilled(level, rate, later).saved_bytes == rate * BURST_SECONDS
 
 
-def test_a_small_change_passes_a_large_body_that_waits():
+def test_small_change_overtakes_waiting_large_body():
     bounds = [Bound("link", 1_000.0)]
     levels, _ = take({}, bounds, Traffic.BULK, 1e9, now=0.0)
     levels, tickets = take(levels, bounds, Traffic.CHANGES, 100, now=0.0)

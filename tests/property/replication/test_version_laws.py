@@ -1,4 +1,4 @@
-"""Laws of versions and of what is changed of them: every order ends in one state."""
+"""Laws of versions and their attributes: every order converges to one state."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -32,14 +32,14 @@ DATES = st.integers(2026, 2040).map(lambda year: f"{year}-01-01T00:00:00.000Z")
 
 
 @given(SIBLINGS, st.randoms())
-def test_the_latest_version_does_not_depend_on_the_order(siblings, rng):
+def test_latest_version_does_not_depend_on_the_order(siblings, rng):
     shuffled = list(siblings)
     rng.shuffle(shuffled)
     assert latest(siblings) == latest(shuffled)
 
 
 @given(SIBLINGS)
-def test_a_deleted_version_is_latest_only_where_all_are_deleted(siblings):
+def test_deleted_version_is_latest_only_where_all_are_deleted(siblings):
     best = latest(siblings)
     versions = {s.version_id for s in siblings}
     winners = [winner(s for s in siblings if s.version_id == v) for v in versions]
@@ -88,14 +88,14 @@ TAGS = st.builds(
     st.lists(RETENTIONS | TAGS, max_size=6, unique_by=lambda a: (a.stamp.actor, a.stamp.seq)),
     st.randoms(),
 )
-def test_attributes_end_the_same_in_every_order_and_number(attributes, rng):
+def test_attributes_converge_under_reordered_and_duplicate_delivery(attributes, rng):
     shuffled = [*attributes, *attributes]
     rng.shuffle(shuffled)
     assert settle(attributes) == settle(shuffled)
 
 
 @given(DATES, DATES, STAMPS, STAMPS)
-def test_of_two_concurrent_promises_the_longer_is_kept(one, other, first, second):
+def test_longer_of_two_concurrent_compliance_retentions_wins(one, other, first, second):
     promises = [
         Attribute(RETENTION, retention_value(COMPLIANCE, date, {}), stamp)
         for date, stamp in ((one, first), (other, second))
@@ -104,7 +104,7 @@ def test_of_two_concurrent_promises_the_longer_is_kept(one, other, first, second
 
 
 @given(DATES, DATES, STAMPS)
-def test_a_promise_outlives_a_concurrent_weaker_retention(promised, weaker, stamp):
+def test_compliance_retention_beats_concurrent_governance_retention(promised, weaker, stamp):
     kept = Attribute(RETENTION, retention_value(COMPLIANCE, promised, {}), stamp)
     later = Stamp(9, 9, stamp.hlc + 1)
     weak = Attribute(RETENTION, retention_value("GOVERNANCE", weaker, {}), later)

@@ -1,4 +1,4 @@
-"""What a node lacks that was away, and when it has waited long enough for it."""
+"""The changes that a returning node lacks, and how long it waits for them."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -28,7 +28,7 @@ def numbers_in(lack):
 
 
 @given(NUMBERS, st.dictionaries(st.sampled_from("abc"), NUMBERS), st.integers(1, 3), NUMBERS)
-def test_what_is_lacking_is_what_enough_others_have_and_this_node_has_not(
+def test_missing_changes_are_those_held_by_enough_peers_but_not_locally(
     own, theirs, holders_min, arrived
 ):
     told = {node_id: applied(*numbers) for node_id, numbers in theirs.items()}
@@ -42,7 +42,7 @@ def test_what_is_lacking_is_what_enough_others_have_and_this_node_has_not(
     assert numbers_in(still_lacking(lack, applied(*own, *arrived))) == wanted - arrived
 
 
-def test_a_node_that_missed_nothing_is_done_with_the_first_answer():
+def test_up_to_date_node_finishes_catch_up_after_first_response():
     node = CatchUp(100.0, WAIT_SECONDS)
     assert node.explain(100.0).startswith("catching up")
     node.record(applied(1, 2), {"b": applied(1, 2)}, 100.1)
@@ -50,7 +50,7 @@ def test_a_node_that_missed_nothing_is_done_with_the_first_answer():
     assert node.is_over and node.explain(100.1) == ""
 
 
-def test_a_node_waits_for_what_there_was_and_says_how_much_that_is():
+def test_catch_up_waits_for_missing_changes_and_reports_their_count():
     node = CatchUp(0.0, WAIT_SECONDS)
     node.record(applied(1), {"b": applied(*range(1, 10))}, 0.1)
     assert "lacks 8 changes that b has" in node.explain(0.1)
@@ -62,7 +62,7 @@ def test_a_node_waits_for_what_there_was_and_says_how_much_that_is():
     assert node.is_over
 
 
-def test_after_a_long_wait_the_others_are_asked_again_but_not_for_ever():
+def test_slow_catch_up_queries_peers_again_a_limited_number_of_times():
     node, now, seq = CatchUp(0.0, WAIT_SECONDS), 0.0, 0
     for _ in range(QUESTIONS_MAX):
         assert node.has_to_ask
@@ -74,7 +74,7 @@ def test_after_a_long_wait_the_others_are_asked_again_but_not_for_ever():
     assert node.is_over
 
 
-def test_a_lone_survivor_serves_after_a_while():
+def test_node_without_reachable_peers_serves_after_timeout():
     node = CatchUp(0.0, WAIT_SECONDS)
     node.record(applied(1), {}, ALONE_SECONDS_MAX - 0.1)
     assert node.has_to_ask and "in 1 s" in node.explain(ALONE_SECONDS_MAX - 0.1)
@@ -82,7 +82,7 @@ def test_a_lone_survivor_serves_after_a_while():
     assert node.is_over
 
 
-def test_what_does_not_arrive_is_waited_for_only_while_something_else_does():
+def test_catch_up_times_out_only_without_progress():
     node = CatchUp(0.0, WAIT_SECONDS)
     node.record(applied(), {"b": applied(1, 2)}, 0.0)
     node.settle(applied(2), WAIT_SECONDS - 1)
@@ -92,7 +92,7 @@ def test_what_does_not_arrive_is_waited_for_only_while_something_else_does():
     assert node.is_over
 
 
-def test_a_node_that_was_cut_off_waits_no_longer_than_that_whatever_arrives():
+def test_catch_up_of_serving_node_times_out_despite_progress():
     node = CatchUp(0.0, WAIT_SECONDS, is_serving=True)
     node.record(applied(), {"b": applied(1, 2)}, 0.0)
     node.settle(applied(2), WAIT_SECONDS)

@@ -1,10 +1,10 @@
-"""Claims to keys: one holder, for a while."""
+"""Claims on keys: one holder at a time, with an expiry."""
 
 from replication.log import quorum_reads
 from replication.log.quorum_reads import CLAIM_SECONDS, Claims
 
 
-def test_a_key_that_is_held_is_not_granted_to_others():
+def test_claimed_key_is_not_granted_to_others():
     claims = Claims()
     assert claims.grant("b", "k", "one", 0.0)
     assert not claims.grant("b", "k", "two", 1.0)
@@ -12,7 +12,7 @@ def test_a_key_that_is_held_is_not_granted_to_others():
     assert claims.grant("b", "other", "two", 1.0)
 
 
-def test_a_claim_ends_by_itself_and_by_its_holder_only():
+def test_claim_ends_only_by_expiry_or_release_by_its_holder():
     claims = Claims()
     claims.grant("b", "k", "one", 0.0)
     claims.release("b", "k", "two")
@@ -22,7 +22,7 @@ def test_a_claim_ends_by_itself_and_by_its_holder_only():
     assert claims.grant("b", "k", "three", CLAIM_SECONDS + 0.2)
 
 
-def test_a_flood_of_claims_is_refused_and_then_forgotten(monkeypatch):
+def test_claims_over_limit_are_refused_until_old_ones_expire(monkeypatch):
     monkeypatch.setattr(quorum_reads, "CLAIMS_MAX", 3)
     claims = Claims()
     assert [claims.grant("b", f"k{i}", "one", 0.0) for i in range(4)] == [True, True, True, False]

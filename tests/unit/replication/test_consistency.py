@@ -1,4 +1,4 @@
-"""How careful a bucket is: values, their text, and what they amount to when members are silent."""
+"""Bucket consistency settings: values, text form, and effect with unresponsive members."""
 
 import pytest
 
@@ -26,7 +26,7 @@ QUORUM = ReplicationMode.QUORUM
         Consistency(write=SYNC, degrade_after_seconds=60),
     ],
 )
-def test_a_setting_survives_its_text(wanted):
+def test_consistency_setting_round_trips_through_text(wanted):
     assert parse(wanted.to_text()) == wanted
 
 
@@ -40,13 +40,13 @@ def test_a_setting_survives_its_text(wanted):
         (("quorum", "local", 10), "needs the write mode sync"),
     ],
 )
-def test_values_that_there_are_not_are_refused(values, reason):
+def test_invalid_consistency_values_are_rejected(values, reason):
     with pytest.raises(BadConsistency, match=reason):
         make(*values)
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"write": 1}', '{"write":"x","read":"local"}'])
-def test_a_text_of_another_form_is_refused(text):
+def test_malformed_consistency_text_is_rejected(text):
     with pytest.raises(BadConsistency):
         parse(text)
 
@@ -60,10 +60,10 @@ def test_a_text_of_another_form_is_refused(text):
         (60, [5.0, 60.0], ASYNC),
     ],
 )
-def test_a_synchronous_bucket_goes_on_alone_after_its_time(after, silences, mode):
+def test_synchronous_bucket_degrades_after_configured_timeout(after, silences, mode):
     wanted = Consistency(write=SYNC, degrade_after_seconds=after)
     assert effective_write(wanted, QUORUM, silences) == mode
 
 
-def test_a_bucket_that_asks_for_nothing_gets_the_default():
+def test_bucket_without_write_mode_uses_default():
     assert effective_write(DEFAULT, QUORUM, [9999.0]) == QUORUM

@@ -1,4 +1,4 @@
-"""The lines of what was sent: few, and each change can be found in them."""
+"""The delivery log has few lines, and each change can be found in them."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def lines(caplog):
     return write
 
 
-def test_each_change_of_a_large_batch_is_in_a_line_of_bounded_length(lines):
+def test_large_batch_is_logged_completely_in_bounded_lines(lines):
     requests, found = lines(250, acked=tuple(range(1, 251)))
     assert [known["dots"] for _, known in found] == [
         ["512.1-100"],
@@ -52,7 +52,7 @@ def test_each_change_of_a_large_batch_is_in_a_line_of_bounded_length(lines):
     assert {message for message, _ in found} == {"delivered"}
 
 
-def test_what_is_not_taken_is_told_by_cause(lines):
+def test_undelivered_changes_are_logged_by_cause(lines):
     parked = [ParkPlan(n, f"parked clock_skew: {n} s ahead") for n in (1, 2)]
     parked += [ParkPlan(3, "parked no_bucket: photos")]
     requests, found = lines(3, parked=tuple(parked))
@@ -65,7 +65,7 @@ def test_what_is_not_taken_is_told_by_cause(lines):
     assert (bucket["cause"], bucket["key"], bucket["outcome"]) == ("no_bucket", "k3", "parked")
 
 
-def test_only_the_first_failure_of_a_change_is_told(lines):
+def test_only_first_failure_of_a_change_is_logged(lines):
     retry = (
         RetryPlan(1, 1, 0.0, "retry database_busy"),
         RetryPlan(2, 2, 0.0, "retry database_busy"),
@@ -75,7 +75,7 @@ def test_only_the_first_failure_of_a_change_is_told(lines):
     assert [known["requests"] for _, known in found] == [requests[:1]]
 
 
-def test_nothing_but_failures_is_told_when_only_errors_are_wanted(lines, settings):
+def test_errors_mode_logs_only_failures(lines, settings):
     settings.RS3GW_ACCESS_LOG = "errors"
     _, found = lines(2, acked=(1,), parked=(ParkPlan(2, "parked other"),))
     assert [message for message, _ in found] == ["not delivered"]

@@ -1,4 +1,4 @@
-"""An encrypted object is the same on another node, and its bodies are asked for as stored."""
+"""An encrypted object is identical on another node, which requests its bodies as stored."""
 
 import json
 from dataclasses import replace
@@ -45,20 +45,20 @@ def sent(entry):
 
 @pytest.mark.parametrize("encryption", [{}, SSE_S3, SSE_C], ids=["plain", "s3", "c"])
 @pytest.mark.parametrize("parts", [(), PARTS], ids=["whole", "parts"])
-def test_an_entry_arrives_as_it_was_sent(encryption, parts):
+def test_encrypted_entry_round_trips_through_event(encryption, parts):
     entry = entry_of(encryption, parts)
     assert event_entry(sent(entry), BUCKET) == replace(entry, origin_region="r")
 
 
 @pytest.mark.parametrize("size_bytes", [0, 1, 65_536, 65_537, 100_000])
-def test_a_body_is_asked_for_in_its_stored_size(size_bytes):
+def test_body_is_requested_with_its_stored_size(size_bytes):
     assert event_bodies(sent(entry_of(SSE_S3, size_bytes=size_bytes))) == [
         ("a" * 64, sealed_size(size_bytes))
     ]
     assert event_bodies(sent(entry_of({}, size_bytes=size_bytes))) == [("a" * 64, size_bytes)]
 
 
-def test_parts_are_asked_for_in_their_stored_sizes():
+def test_parts_are_requested_with_their_stored_sizes():
     expected = [(part.sha256, sealed_size(part.size_bytes)) for part in PARTS]
     assert event_bodies(sent(entry_of(SSE_C, PARTS))) == expected
     assert list(entry_of(SSE_C, PARTS).bodies()) == expected

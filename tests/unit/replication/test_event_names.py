@@ -3,7 +3,7 @@
 from replication.log.core.envelope import names_of
 
 
-def test_changes_in_a_row_have_one_name():
+def test_consecutive_changes_are_named_as_one_range():
     dots = [(256, 7), (256, 8), (256, 9), (512, 1), (256, 10), (256, 12), (256, 12)]
     assert names_of(dots) == ["256.7-9", "512.1", "256.10", "256.12", "256.12"]
     assert names_of([]) == []

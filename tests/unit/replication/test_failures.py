@@ -1,4 +1,4 @@
-"""Every cause for which a change does not arrive has words and a way out, and is really told."""
+"""Every cause of a failed delivery has a message and a fix, and is actually reported."""
 
 import ast
 from pathlib import Path
@@ -14,7 +14,7 @@ MAKERS = {"ItemResult", "_result", "Result", "_Pack"}
 
 
 @pytest.mark.parametrize("cause", Cause)
-def test_each_cause_has_a_sentence_a_way_out_and_a_page(cause):
+def test_each_failure_cause_has_title_fix_and_page(cause):
     advice = CATALOGUE[cause]
     title = advice.title("eu-west-1")
     assert title[0].isupper() or title.startswith("eu-west-1")
@@ -23,12 +23,12 @@ def test_each_cause_has_a_sentence_a_way_out_and_a_page(cause):
     assert advice.page in Page
 
 
-def test_whatever_shuts_a_link_is_a_cause():
+def test_every_link_failure_outcome_has_a_cause():
     assert {outcome.value for outcome in Outcome} - {"ok"} <= {cause.value for cause in Cause}
 
 
 def test_no_change_is_refused_without_a_cause():
-    """Words alone would end in `other`, which helps nobody."""
+    """A reason without a cause is classified as `other`, which is useless."""
     bare = []
     for path in (ROOT / "replication").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
@@ -44,7 +44,7 @@ def test_no_change_is_refused_without_a_cause():
     assert bare == []
 
 
-def test_an_answer_is_read_as_it_was_told():
+def test_failure_reason_round_trips_through_text():
     assert read(f"parked {reason_text(Cause.CLOCK_SKEW, 'its clock is 9 s ahead')}") == (
         Cause.CLOCK_SKEW,
         "its clock is 9 s ahead",
@@ -55,7 +55,7 @@ def test_an_answer_is_read_as_it_was_told():
     assert read("parked a_later_release: says this") == (Cause.OTHER, "a_later_release: says this")
 
 
-def test_people_are_spared_the_words_of_exceptions():
+def test_failure_explanation_omits_exception_text():
     assert (
         explain("cannot_apply", "KeyError: 'x'", it="node-2") == "node-2 failed to apply the change"
     )
@@ -67,5 +67,5 @@ def test_people_are_spared_the_words_of_exceptions():
 
 
 @pytest.mark.parametrize("cause", Cause)
-def test_each_cause_is_in_the_documents(cause):
+def test_each_failure_cause_is_documented(cause):
     assert f"| `{cause}` |" in (ROOT / "docs" / "console.md").read_text(encoding="utf-8")

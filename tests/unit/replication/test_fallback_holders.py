@@ -1,4 +1,4 @@
-"""Who takes the copies of a new body while some members cannot be reached."""
+"""Which members get the copies of a new body while some are unreachable."""
 
 import pytest
 
@@ -19,5 +19,5 @@ ORDER = ["a", "b", "c", "d"]
         ("bcd", 0, ["b", "c", "d", "a"]),
     ],
 )
-def test_the_next_in_line_stands_in_for_who_is_out_of_reach(reachable, factor, expected):
+def test_next_member_in_order_replaces_unreachable_holder(reachable, factor, expected):
     assert takers(ORDER, set(reachable), factor) == expected

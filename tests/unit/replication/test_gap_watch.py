@@ -1,4 +1,4 @@
-"""When a writer's changes count as lost on their usual way."""
+"""When a gap in a writer's changes is overdue and must be fetched from a peer."""
 
 from replication.repair.anti_entropy.gaps import GapWatch
 
@@ -7,7 +7,7 @@ def overdue(watch, own, known, now):
     return watch.overdue(own, known, now=now, grace_seconds=10.0)
 
 
-def test_a_gap_is_overdue_after_its_grace_and_asked_of_who_has_most():
+def test_gap_is_fetched_from_most_advanced_peer_after_grace_period():
     watch = GapWatch()
     known = {"east-2": {7: 3}, "east-3": {7: 5}}
     assert overdue(watch, {7: 2}, known, 100.0) == []
@@ -15,7 +15,7 @@ def test_a_gap_is_overdue_after_its_grace_and_asked_of_who_has_most():
     assert overdue(watch, {7: 2}, known, 110.0) == [(7, "east-3")]
 
 
-def test_a_gap_that_closes_by_itself_starts_anew():
+def test_grace_timer_resets_when_gap_closes_or_shrinks():
     watch = GapWatch()
     known = {"east-2": {7: 3}}
     overdue(watch, {}, known, 100.0)
@@ -26,5 +26,5 @@ def test_a_gap_that_closes_by_itself_starts_anew():
     assert overdue(watch, {}, known, 122.0) == []
 
 
-def test_what_this_node_has_and_others_lack_is_no_gap():
+def test_being_ahead_of_peers_is_not_a_gap():
     assert overdue(GapWatch(), {7: 9}, {"east-2": {7: 3}}, 999.0) == []

@@ -1,4 +1,4 @@
-"""Where bodies belong, and when what is done about them."""
+"""Placement of bodies, and when each healing action is taken."""
 
 import pytest
 
@@ -34,14 +34,14 @@ def plan_of(count, **failed_ago):
     return make_plan(nodes, now=NOW, rebuild_after_seconds=AFTER)
 
 
-def test_a_member_that_failed_a_moment_ago_keeps_its_share():
+def test_recently_failed_member_keeps_its_share():
     plan = plan_of(5, n2=AFTER - 1)
     assert plan.given_up == ()
     assert "n2" in [member.node_id for member in plan.members]
     assert plan.withheld == ""
 
 
-def test_the_share_of_a_member_that_stays_away_goes_to_others():
+def test_share_of_long_failed_member_is_reassigned():
     plan = plan_of(5, n2=AFTER)
     assert plan.given_up == ("n2",)
     assert "n2" not in [member.node_id for member in plan.members]
@@ -51,26 +51,26 @@ def test_the_share_of_a_member_that_stays_away_goes_to_others():
     ("count", "failed"),
     [(2, ["n1"]), (3, ["n1", "n2"]), (5, ["n1", "n2"]), (8, ["n1", "n2", "n3"])],
 )
-def test_when_many_fail_at_once_it_is_this_node_that_was_cut_off(count, failed):
+def test_many_simultaneous_failures_are_treated_as_local_partition(count, failed):
     plan = plan_of(count, **dict.fromkeys(failed, 10 * AFTER))
     assert plan.given_up == ()
     assert plan.withheld.startswith("possible partition of this node")
 
 
-def test_members_that_fail_long_after_each_other_are_given_up_one_by_one():
+def test_members_failing_far_apart_are_written_off_one_by_one():
     plan = plan_of(7, n1=10 * AFTER, n2=5 * AFTER)
     assert plan.given_up == ("n1", "n2")
     plan = plan_of(7, n1=10 * AFTER, n2=5 * AFTER, n3=AFTER / 2)
     assert plan.given_up == ("n1", "n2")
 
 
-def test_never_are_more_than_half_of_all_members_given_up():
+def test_at_most_half_of_members_are_written_off():
     plan = plan_of(5, n1=20 * AFTER, n2=15 * AFTER, n3=10 * AFTER)
     assert plan.given_up == ("n1", "n2")
     assert plan.withheld
 
 
-def test_a_leaving_member_takes_nothing_more():
+def test_leaving_member_is_not_chosen_as_holder():
     nodes = [NodeView(node_id="n1", is_leaving=True), NodeView(node_id="n2", weight=2.0)]
     plan = make_plan(nodes, now=NOW, rebuild_after_seconds=AFTER)
     assert plan.holders("0" * 64, 2) == ["n2"]
@@ -79,11 +79,11 @@ def test_a_leaving_member_takes_nothing_more():
 @pytest.mark.parametrize(
     ("text", "weight"), [("", 1.0), ("0.5", 0.5), ("0", 0.0), ("nan", 1.0), ("-1", 1.0), ("x", 1.0)]
 )
-def test_a_weight_that_is_none_counts_as_one(text, weight):
+def test_invalid_weight_defaults_to_one(text, weight):
     assert parse_weight(text) == weight
 
 
-def test_placement_says_what_it_cannot_keep():
+def test_placement_reports_too_few_members_or_zones():
     three = tuple(Member(f"n{number}", zone="a") for number in range(3))
     assert violations(Plan(members=three), 5)[0].startswith("Each object should have 5 copies")
     assert "2 zones, but the region has only 1" in violations(Plan(members=three), 2)[0]
@@ -103,7 +103,7 @@ def test_placement_says_what_it_cannot_keep():
         (["other"], 11, Verdict.CHECK),
     ],
 )
-def test_what_is_done_about_a_body(holders, stored, verdict):
+def test_healing_verdict_depends_on_holders_and_stored_size(holders, stored, verdict):
     found = judge(own="me", holder_ids=holders, stored_bytes=stored, size_bytes=10)
     assert found == verdict
 
@@ -119,12 +119,12 @@ def test_what_is_done_about_a_body(holders, stored, verdict):
         (["a"], ["a"], 0, False),
     ],
 )
-def test_a_copy_goes_only_when_enough_holders_have_theirs(holders, confirmed, factor, may):
+def test_copy_is_dropped_only_after_enough_holders_confirm(holders, confirmed, factor, may):
     found = may_drop(own="me", holder_ids=holders, confirmed=confirmed, replication_factor=factor)
     assert found is may
 
 
-def test_a_change_of_the_members_begins_a_walk_and_a_pause_holds_it():
+def test_membership_change_starts_healing_walk_unless_paused():
     plan = plan_of(5, n2=AFTER)
     old = WalkHistory(plan_key=plan_of(5).key(), ended_at=NOW)
     kind, reason = next_walk(old, plan, now=NOW, interval_seconds=60)
@@ -137,13 +137,13 @@ def test_a_change_of_the_members_begins_a_walk_and_a_pause_holds_it():
     assert next_walk(running, plan, now=NOW + 10**6, interval_seconds=60) is None
 
 
-def test_rest_follows_work_and_attempts_come_ever_more_seldom():
+def test_pause_scales_with_work_and_retries_back_off():
     assert pause_seconds(2.0, 4.0) == 8.0
     assert pause_seconds(2.0, 0.0) == 0.0
     assert [retry_seconds(n) for n in (0, 1, 2, 3, 7, 50)] == [0, 1, 2, 4, 60, 60]
 
 
-def test_holders_are_asked_first_and_peers_that_failed_just_now_last():
+def test_reads_try_holders_first_and_recently_failed_peers_last():
     known = {
         "slow": PeerHealth(latency_seconds=0.5),
         "quick": PeerHealth(latency_seconds=0.002),
@@ -159,7 +159,7 @@ def test_holders_are_asked_first_and_peers_that_failed_just_now_last():
     assert order == ["healed", "quick", "slow", "stranger", "ill"]
 
 
-def test_an_answer_forgives_failures_and_smooths_the_latency():
+def test_response_resets_backoff_and_smooths_latency():
     ill = PeerHealth().after_failure(NOW).after_failure(NOW)
     assert ill.is_backing_off(NOW + 1.9)
     assert not ill.is_backing_off(NOW + 2.1)

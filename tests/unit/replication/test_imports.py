@@ -1,4 +1,4 @@
-"""What an S3 server says that a bucket is imported from is checked before it is used."""
+"""Responses of the S3 server that a bucket is imported from are validated before use."""
 
 import pytest
 
@@ -23,12 +23,12 @@ def keys(*names, size_bytes=1):
         keys(*(f"k{i:05}" for i in range(2001))),
     ],
 )
-def test_a_listing_that_leads_nowhere_is_refused(page):
+def test_listing_page_that_makes_no_progress_is_rejected(page):
     with pytest.raises(BadListing):
         check_page(page, "a")
 
 
-def test_what_cannot_be_kept_is_named_or_cleaned():
+def test_invalid_keys_are_reported_and_metadata_is_sanitized():
     assert imports.problem_of("../../etc/passwd") == ""
     for key in ("", "a\x00b", "ä" * 513, "\ud800"):
         assert imports.problem_of(key)
@@ -39,7 +39,7 @@ def test_what_cannot_be_kept_is_named_or_cleaned():
     assert imports.clean_metadata({"x": "y" * 9000}, "") is None
 
 
-def test_parts_are_those_of_the_source_where_it_tells_them():
+def test_part_size_follows_source_when_known():
     assert piece_bytes(20 * MIB, MULTIPART, 8 * MIB, 5 * 2**30) == 8 * MIB
     # A first part that cannot be, or none: in one piece while that is small enough.
     assert piece_bytes(20 * MIB, MULTIPART, 20 * MIB, 5 * 2**30) == 0

@@ -1,4 +1,4 @@
-"""When a node knows that it lacks changes, and so may not deny what it does not find."""
+"""When a node knows that it lags, and so must not report a key as missing on its own."""
 
 from replication.repair.core.missing_changes import MOMENT_SECONDS, START_SECONDS_MAX, Shortfall
 
@@ -14,7 +14,7 @@ def settled():
     return found
 
 
-def test_a_node_that_has_just_started_may_be_behind_until_it_heard_its_peers():
+def test_starting_node_counts_as_behind_until_all_peers_report():
     mind = Shortfall(0.0)
     assert mind.is_behind(PEERS, 1.0)
     mind.record("east-2", {}, {}, 1.0)
@@ -23,13 +23,13 @@ def test_a_node_that_has_just_started_may_be_behind_until_it_heard_its_peers():
     assert not mind.is_behind(PEERS, 1.0)
 
 
-def test_a_silent_peer_is_not_waited_for_for_ever():
+def test_startup_wait_for_unresponsive_peer_is_bounded():
     mind = Shortfall(0.0)
     assert not mind.is_behind(PEERS, START_SECONDS_MAX)
     assert not Shortfall(0.0).is_behind((), 0.0)
 
 
-def test_a_change_on_its_way_is_no_shortfall_and_one_that_does_not_come_is():
+def test_missing_change_counts_as_lag_only_after_grace_period():
     mind = settled()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
     assert not mind.is_behind(PEERS, LATER)
@@ -38,21 +38,21 @@ def test_a_change_on_its_way_is_no_shortfall_and_one_that_does_not_come_is():
     assert not mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
 
 
-def test_a_node_that_is_always_a_moment_behind_a_busy_writer_is_not_behind():
+def test_briefly_trailing_a_busy_writer_is_not_lag():
     mind = settled()
     for step in range(20):
         mind.record("east-2", {7: 10 + step}, {7: 9 + step}, LATER + step)
         assert not mind.is_behind(PEERS, LATER + step)
 
 
-def test_news_of_more_does_not_make_an_old_shortfall_young():
+def test_new_gap_does_not_reset_lag_timer():
     mind = settled()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
     mind.record("east-3", {7: 90}, {7: 5}, LATER + MOMENT_SECONDS)
     assert mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
 
 
-def test_a_peer_that_is_behind_itself_tells_of_no_shortfall():
+def test_report_from_lagging_peer_does_not_mark_node_behind():
     mind = settled()
     mind.record("east-2", {7: 2}, {7: 5, 8: 1}, LATER)
     assert not mind.is_behind(PEERS, 2 * LATER)

@@ -1,4 +1,4 @@
-"""What is said before a node leaves or is removed."""
+"""The preview shown before a node leaves or is removed."""
 
 from replication.log.core.body_placement import Load, Move
 from replication.regions.core.node_removal import Facts, Step, effects
@@ -11,7 +11,7 @@ def said(step, facts):
     return [(effect.tone, effect.text) for effect in effects(step, facts)]
 
 
-def test_a_leave_that_takes_the_second_copy_is_counted_and_the_worst_comes_first():
+def test_leave_preview_reports_lost_redundancy_worst_first():
     outage = Outage(nodes=("a",), has_majority=True, refusing=("photos",), only_there={})
     moves = [Move("a", "b", Load(400, 8 * GIB)), Move("a", "c", Load(200, 4 * GIB))]
     facts = Facts(
@@ -40,7 +40,7 @@ def test_a_leave_that_takes_the_second_copy_is_counted_and_the_worst_comes_first
     ]
 
 
-def test_a_removal_says_what_goes_with_the_disk():
+def test_removal_preview_reports_data_lost_with_the_disk():
     outage = Outage(
         nodes=("c",), has_majority=True, unreadable=Load(1, 2048), only_there={"c": 120}
     )
@@ -57,7 +57,7 @@ def test_a_removal_says_what_goes_with_the_disk():
     ]
 
 
-def test_a_removal_says_that_others_wait_for_what_the_node_has():
+def test_removal_preview_warns_of_nodes_waiting_for_its_data():
     facts = Facts(node_id="c", members=3, answering=2, awaited_by=("b",))
     assert said(Step.REMOVE, facts)[0] == (
         "bad",
@@ -66,5 +66,5 @@ def test_a_removal_says_that_others_wait_for_what_the_node_has():
     )
 
 
-def test_the_only_node_has_nobody_to_leave_its_data_to():
+def test_leave_preview_flags_last_node():
     assert said(Step.LEAVE, Facts(node_id="a", members=0))[0][0] == "bad"

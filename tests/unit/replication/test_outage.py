@@ -35,13 +35,13 @@ def region(**fields):
     return RegionFacts(**{**values, **fields})
 
 
-def test_without_anybody_gone_nothing_stops():
+def test_outage_of_no_nodes_has_no_effect():
     found = without_nodes([], region())
     assert (found.has_majority, found.refusing, found.degrading) == (True, (), ())
     assert (found.single, found.unreadable) == (Load(), Load())
 
 
-def test_one_of_three_stops_synchronous_buckets_only():
+def test_losing_one_of_three_nodes_stops_only_synchronous_buckets():
     found = without_nodes(["a"], region())
     assert found.has_majority
     assert found.refusing == ("strict",)
@@ -52,19 +52,19 @@ def test_one_of_three_stops_synchronous_buckets_only():
     assert found.unreadable == Load()
 
 
-def test_two_of_three_take_the_majority_and_what_only_they_held():
+def test_losing_two_of_three_nodes_loses_majority_and_some_bodies():
     found = without_nodes(["a", "b"], region())
     assert found.refusing == ("most", "strict")
     assert found.single.bodies + found.unreadable.bodies == len(SHARDS)
     assert found.unreadable.bodies > 0
 
 
-def test_a_member_that_is_down_already_counts():
+def test_outage_includes_members_already_down():
     found = without_nodes(["a"], region(reachable=frozenset({"a", "b"})))
     assert not found.has_majority
 
 
-def test_a_region_misses_what_waits_and_what_is_written_meanwhile():
+def test_region_outage_misses_backlog_and_new_writes():
     backlog = Backlog(
         destination="eu",
         size_bytes=1000,
@@ -78,7 +78,7 @@ def test_a_region_misses_what_waits_and_what_is_written_meanwhile():
     assert found.catch_up_seconds == 40
 
 
-def test_a_link_that_is_slower_than_its_writers_never_catches_up():
+def test_link_that_is_slower_than_its_writers_never_catches_up():
     slow = Backlog(destination="eu", written_bytes_per_second=10, rate_bytes_per_second=10)
     assert without_region(slow, lasts_seconds=100).catch_up_seconds is None
     assert without_region(Backlog(destination="eu"), lasts_seconds=100).catch_up_seconds == 0

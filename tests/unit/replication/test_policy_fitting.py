@@ -48,7 +48,7 @@ def check(fitted, here, there):
 
 
 @pytest.mark.parametrize(("old", "new"), PREFIXES)
-def test_resources_mean_the_same_or_less_and_a_note_says_so(old, new):
+def test_rewritten_resources_allow_no_more_and_differences_are_noted(old, new):
     for pattern, effect, field in product(PATTERNS, ("Allow", "Deny"), ("Resource", "NotResource")):
         text = document({"Effect": effect, field: ARN + pattern})
         fitted = fit(text, renaming((old, new)))
@@ -60,7 +60,7 @@ def test_resources_mean_the_same_or_less_and_a_note_says_so(old, new):
 
 
 @pytest.mark.parametrize(("old", "new"), PREFIXES)
-def test_conditions_on_the_prefix_of_listings_follow_the_keys(old, new):
+def test_listing_prefix_conditions_follow_renamed_keys(old, new):
     operators = ("StringLike", "StringEquals", "StringNotLike", "StringEqualsIgnoreCase")
     for operator, effect, value in product(operators, ("Allow", "Deny"), ("a/*", "a/x", "b/", "*")):
         condition = {operator: {"s3:prefix": value}}
@@ -71,21 +71,21 @@ def test_conditions_on_the_prefix_of_listings_follow_the_keys(old, new):
             check(fitted, here(prefix=key), there(prefix=new + key.removeprefix(old)))
 
 
-def test_a_new_prefix_opens_no_other_key_and_keeps_denies_of_everything():
+def test_new_prefix_opens_no_other_key_and_keeps_denies_of_everything():
     everything = {"Resource": ARN + "photos/*"}
     allows = fit(document(everything), renaming(("", "new/")))
     denies = fit(document(everything | {"Effect": "Deny"}), renaming(("", "new/")))
     assert [decider(one.text, "copy")("/other") for one in (allows, denies)] == ["none", "deny"]
 
 
-def test_a_deny_of_the_top_listing_is_kept():
+def test_deny_of_top_level_listing_is_kept():
     condition = {"StringEquals": {"s3:prefix": ""}}
     text = document({"Effect": "Deny", "Resource": ARN + "photos", "Condition": condition})
     there = decider(fit(text, renaming(("", "new/"))).text, "copy")
     assert [there(prefix=one) for one in ("", "ne", "new/", "new/a")] == [*["deny"] * 3, "none"]
 
 
-def test_a_deny_outlasts_the_tag_that_a_rule_removes():
+def test_deny_still_applies_when_rule_removes_its_tag():
     condition = {"StringEquals": {"s3:ExistingObjectTag/secret": "yes"}}
     text = document({"Effect": "Deny", "Resource": ARN + "photos/*", "Condition": condition})
     fitted = fit(text, renaming(("", ""), changed_tags=("sec*",)))
@@ -93,7 +93,7 @@ def test_a_deny_outlasts_the_tag_that_a_rule_removes():
     assert "denies more in the copy: the rule changes the tag secret" in fitted.notes[0]
 
 
-def test_rules_with_different_prefixes_keep_denies_and_leave_allows():
+def test_rules_with_different_prefixes_keep_denies_and_drop_allows():
     part = {"Resource": ARN + "photos/*/x"}
     fitted = fit(document(part, part | {"Effect": "Deny"}), renaming(("a/", "1/"), ("b/", "2/")))
     there = decider(fitted.text, "copy")
@@ -101,7 +101,7 @@ def test_rules_with_different_prefixes_keep_denies_and_leave_allows():
     assert len(fitted.notes) == 2
 
 
-def test_a_policy_that_grows_too_large_loses_its_allows():
+def test_policy_that_grows_too_large_loses_its_allows():
     text = document(*({"Resource": f"{ARN}photos/{number}"} for number in range(100)))
     fitted = fit(text, renaming(("", "x" * 300)))
     assert fitted.text is None
@@ -109,10 +109,10 @@ def test_a_policy_that_grows_too_large_loses_its_allows():
 
 
 @pytest.mark.parametrize("text", ["{}", "[", document({"Resource": ARN + "other/*"})])
-def test_a_policy_that_the_source_cannot_read_is_not_changed(text):
+def test_unparsable_policy_is_not_changed(text):
     assert fit(text, renaming(("", ""))).text == text
 
 
-def test_a_policy_that_fits_keeps_its_bytes():
+def test_policy_needing_no_rewrite_keeps_its_bytes():
     text = document({"Resource": "*"})
     assert fit(text, renaming(("", ""))).text == text == fit_from_unknown_source(text, "copy")

@@ -1,4 +1,4 @@
-"""What S3 endpoints say, and bodies that can be read again."""
+"""Errors and checks of S3 endpoints, and seekable request bodies."""
 
 import io
 
@@ -39,7 +39,7 @@ def answer(status, code, message="", **headers):
         (503, "ServiceUnavailable", Outcome.FAILED),
     ],
 )
-def test_a_refusal_means_the_same_for_the_link_whoever_words_it(status, code, outcome):
+def test_s3_error_codes_map_to_link_outcomes(status, code, outcome):
     error = classify(answer(status, code), "http://far")
     assert isinstance(error, DestinationRefused)
     assert outcome_of(error) is outcome
@@ -53,11 +53,11 @@ def test_a_refusal_means_the_same_for_the_link_whoever_words_it(status, code, ou
         answer(403, "AccessDenied", "Object is WORM protected and cannot be overwritten"),
     ],
 )
-def test_what_is_wrong_with_one_object_stops_no_link(error):
+def test_per_object_error_does_not_stop_link(error):
     assert isinstance(classify(error, "http://far"), EventRefused)
 
 
-def test_a_busy_region_says_when_to_come_back():
+def test_slow_down_response_carries_retry_after():
     told = classify(answer(503, "SlowDown", **{"retry-after": "7"}), "http://far")
     assert told.retry_after_seconds == 7
 
@@ -70,7 +70,7 @@ def test_a_busy_region_says_when_to_come_back():
         (ParamValidationError(report="Key"), EventRefused),
     ],
 )
-def test_errors_of_the_client_library_become_ours(raised, expected):
+def test_client_library_errors_are_translated(raised, expected):
     with pytest.raises(expected), translated("http://far"):
         raise raised
 
@@ -83,7 +83,7 @@ def reader(start=10, size=1000, chunk=7):
     return RangeReader(open_range, start, size)
 
 
-def test_a_range_is_read_again_from_wherever_one_likes():
+def test_range_reader_supports_seek_and_reread():
     body = reader().prime()
     assert len(body) == 1000
     assert body.read(3) == DATA[10:13]
@@ -100,7 +100,7 @@ def test_a_range_is_read_again_from_wherever_one_likes():
     assert body.read() == DATA[10:1010]
 
 
-def test_an_object_that_ends_too_early_is_an_error_and_no_short_copy():
+def test_truncated_object_raises_instead_of_short_read():
     with pytest.raises(OSError, match="is shorter than its size"):
         reader(start=len(DATA) - 5, size=10).read()
 
@@ -126,11 +126,11 @@ def test_an_object_that_ends_too_early_is_an_error_and_no_short_copy():
         ("example.com", (), True),
     ],
 )
-def test_some_addresses_need_consent_and_some_are_none(address, allowed, is_refused):
+def test_restricted_and_invalid_endpoint_addresses_are_refused(address, allowed, is_refused):
     assert bool(refusal_of(address, allowed)) is is_refused
 
 
-def test_a_clock_is_judged_by_how_far_it_is_off():
+def test_clock_check_verdict_depends_on_skew():
     assert clock_check(1, "x").verdict is Verdict.OK
     assert clock_check(-20, "x").verdict is Verdict.WARNING
     assert "behind" in clock_check(-20, "x").found

@@ -1,4 +1,4 @@
-"""Limits by the hour: which one holds when, and what cannot be meant."""
+"""Bandwidth schedules: which limit applies when, and which schedules are invalid."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -29,18 +29,18 @@ def at(day, time):
         (at(1, "12:00:00"), 10_000),
     ],
 )
-def test_a_window_replaces_the_limit_while_it_lasts(moment, rate):
+def test_window_replaces_the_limit_while_it_lasts(moment, rate):
     limit = Limit(bytes_per_second=10_000, schedule=parse_schedule([NIGHT, NOON]))
     assert limit.rate_at(moment) == rate
 
 
-def test_a_limit_that_was_lifted_comes_back_by_itself():
+def test_lifted_limit_applies_again_after_expiry():
     limit = Limit(bytes_per_second=10_000, lifted_until=100.0)
     assert limit.rate_at(99.9) == 0
     assert limit.rate_at(100.0) == 10_000
 
 
-def test_of_windows_that_overlap_the_first_one_counts():
+def test_first_of_overlapping_windows_applies():
     other = {**NOON, "bytes_per_second": 4096}
     limit = Limit(schedule=parse_schedule([NOON, other]))
     assert limit.rate_at(at(0, "12:30:00")) == 2048
@@ -59,19 +59,19 @@ def test_of_windows_that_overlap_the_first_one_counts():
         ({"place": "CET"}, "has to look like"),
     ],
 )
-def test_what_cannot_be_meant_is_refused_with_its_number(change, why):
+def test_invalid_window_is_rejected_with_its_number(change, why):
     with pytest.raises(BadLimit, match=rf"Window 2 of the schedule.*{why}"):
         parse_schedule([NOON, {**NOON, **change}])
 
 
 @pytest.mark.parametrize("given", [None, "mon", {}, [NOON] * 51])
-def test_a_schedule_is_a_short_list(given):
+def test_schedule_must_be_list_of_at_most_50_windows(given):
     with pytest.raises(BadLimit, match="list of up to 50 windows"):
         parse_schedule(given)
 
 
 @pytest.mark.parametrize("rate", [-1, 1023, 2**40 + 1, 2048.5, "2048"])
-def test_a_rate_that_nobody_could_keep_is_refused(rate):
+def test_invalid_rate_is_rejected(rate):
     with pytest.raises(BadLimit):
         check_rate(rate)
 
@@ -90,7 +90,7 @@ def test_a_rate_that_nobody_could_keep_is_refused(rate):
         ("18h-24h 1 Mo/s", "Mon-Sun 18:00-24:00, 1 MiB/s"),
     ],
 )
-def test_a_schedule_is_read_as_people_say_it(typed, shown):
+def test_human_readable_schedule_is_parsed_and_formatted(typed, shown):
     (window,) = schedule_text.read(typed)
     assert schedule_text.format_window(window, "UTC") == shown
     assert schedule_text.read(shown) == [window] == list(parse_schedule([window.to_json()]))
@@ -100,13 +100,13 @@ def test_a_schedule_is_read_as_people_say_it(typed, shown):
     "typed",
     ["Mon 08:00-18:00", "Di 8-18 1 MB/s", "Mon 8-24:30 1 MB/s", "Mon 8-18 10", "Mon 1 MB/s (Mars)"],
 )
-def test_a_line_that_cannot_be_read_is_named(typed):
+def test_unparsable_schedule_line_is_quoted_in_error(typed):
     with pytest.raises(BadLimit, match="Write") as refusal:
         schedule_text.read(f"Sun 1 MB/s\n{typed}")
     assert typed in str(refusal.value)
 
 
-def test_office_hours_follow_summer_time():
+def test_schedule_follows_daylight_saving_time():
     (window,) = schedule_text.read("Mon-Fri 8-18 1 MB/s", "Europe/Berlin")
     assert window.covers(datetime(2027, 7, 1, 6, 30, tzinfo=UTC))
     assert not window.covers(datetime(2027, 2, 1, 6, 30, tzinfo=UTC))

@@ -1,4 +1,4 @@
-"""The key of an encrypted object changes hands between regions, and is never in clear."""
+"""The key of an encrypted object is rewrapped between regions and never sent in plaintext."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def event(settings):
     )
 
 
-def test_the_key_arrives_under_the_other_keyring(event, settings):
+def test_data_key_is_rewrapped_with_destination_keyring(event, settings):
     sent = secrets_between_regions.for_region(event, PAIR)
     assert "key" not in sent.payload["headers"]["encryption"]
     settings.RS3GW_CLUSTER_SECRET = "w" * 40
@@ -28,14 +28,14 @@ def test_the_key_arrives_under_the_other_keyring(event, settings):
     assert keyring.unwrap(found["key_id"], found["key"]) == DATA_KEY
 
 
-def test_another_pairs_secret_opens_nothing(event):
+def test_wrong_pairing_secret_cannot_unseal_data_key(event):
     with pytest.raises(SealError):
         secrets_between_regions.from_region(
             secrets_between_regions.for_region(event, PAIR), ["q" * 40]
         )
 
 
-def test_an_object_that_is_not_encrypted_travels_as_it_is():
+def test_unencrypted_object_event_is_unchanged():
     plain = ReplicationEvent(kind=EventKind.PUT_OBJECT, payload={"size": 1})
     assert (
         secrets_between_regions.from_region(secrets_between_regions.for_region(plain, PAIR), [PAIR])

@@ -1,4 +1,4 @@
-"""Session tokens: what a client was told, and what counts as having it."""
+"""Session tokens: parsing them, and when a node satisfies one."""
 
 import pytest
 from hypothesis import given
@@ -10,11 +10,11 @@ NUMBERS = st.integers(0, 2**63 - 1)
 
 
 @given(st.dictionaries(NUMBERS, NUMBERS, min_size=1, max_size=WRITERS_MAX))
-def test_a_token_survives_its_text(changes):
+def test_session_token_round_trips_through_text(changes):
     assert parse_token(",".join(f"{actor}:{seq}" for actor, seq in changes.items())) == changes
 
 
-def test_the_newest_change_of_a_writer_counts():
+def test_session_token_keeps_highest_sequence_per_writer():
     assert parse_token("7:3,7:5, 7:4") == {7: 5}
 
 
@@ -22,7 +22,7 @@ def test_the_newest_change_of_a_writer_counts():
     "text",
     ["", "7", "7:", ":7", "7:1;8:1", "-7:1", "7:1,", f"{2**63}:1", "٣:1", "1:1," * 400 + "1:1"],
 )
-def test_other_texts_are_refused(text):
+def test_malformed_session_token_is_rejected(text):
     many = ",".join(f"{actor}:1" for actor in range(WRITERS_MAX + 1))
     for malformed in (text, many):
         with pytest.raises(MalformedToken):
@@ -33,5 +33,5 @@ def test_other_texts_are_refused(text):
     ("frontiers", "expected"),
     [({}, False), ({1: 4, 2: 9}, False), ({1: 5}, False), ({1: 5, 2: 9, 3: 0}, True)],
 )
-def test_a_token_is_met_when_all_up_to_its_changes_was_applied(frontiers, expected):
+def test_session_token_is_satisfied_once_its_changes_are_applied(frontiers, expected):
     assert is_met({1: 5, 2: 9}, frontiers) is expected

@@ -17,7 +17,7 @@ US = ReplicationRegion(id="us-east-1", endpoint="https://rs3gw-us-east.example.c
 EU = ReplicationRegion(id="eu-west-1", endpoint="https://rs3gw-eu-west.example.com", priority=2)
 
 
-def test_the_eight_kinds_of_events_have_their_fields():
+def test_eight_kinds_of_events_have_their_fields():
     made = [
         ReplicationEvent.put_object(
             bucket="test",
@@ -47,28 +47,28 @@ def test_the_eight_kinds_of_events_have_their_fields():
     assert made[6].payload == {"tags": "<Tagging/>"}
 
 
-def test_a_stamped_event_has_its_dot_and_time():
+def test_stamped_event_has_actor_sequence_and_time():
     event = ReplicationEvent.create_bucket(bucket="test").stamped(
         actor=7, seq=1, hlc=5 << 16, context=VectorClock({7: 1}), event_id="id"
     )
     assert (event.actor, event.seq, event.created_at_ms, event.event_id) == (7, 1, 5, "id")
 
 
-def test_a_forwarded_event_keeps_its_dot_and_names_its_way():
+def test_forwarded_event_keeps_identity_and_records_its_path():
     event = ReplicationEvent(kind=EventKind.CREATE_BUCKET, actor=7, seq=1)
     passed_on = event.forwarded("a").forwarded("b")
     assert passed_on.via == ("a", "b")
     assert (passed_on.actor, passed_on.seq) == (7, 1)
 
 
-def test_the_vector_clocks_of_the_specification_tell_concurrent_writes():
+def test_vector_clocks_detect_concurrent_writes():
     x = VectorClock({1: 1, 2: 0, 3: 0})
     y = VectorClock({1: 1, 2: 1, 3: 0})
     assert y.compare(x) == Causality.AFTER
     assert y.compare(x.increment(1)) == Causality.CONCURRENT
 
 
-def test_a_bucket_config_reads_as_in_the_specification():
+def test_bucket_config_selects_destinations_by_filter():
     config = BucketReplicationConfig(
         source_region=US,
         destination_regions=[EU],
@@ -82,7 +82,7 @@ def test_a_bucket_config_reads_as_in_the_specification():
 
 
 @pytest.mark.parametrize("destinations", [[], [EU, EU], [US]])
-def test_a_bucket_config_without_sensible_destinations_is_refused(destinations):
+def test_bucket_config_with_invalid_destinations_is_rejected(destinations):
     with pytest.raises(ValueError, match="region|source"):
         BucketReplicationConfig(source_region=US, destination_regions=destinations)
 
@@ -108,7 +108,7 @@ def test_regions_are_served_by_priority_and_senders_spread_over_their_endpoints(
 @pytest.mark.parametrize(
     "fields", [{"id": ""}, {"id": "x"}, {"id": "x", "endpoint": "a:1", "priority": 0}]
 )
-def test_a_region_that_cannot_be_reached_is_refused(fields):
+def test_region_with_invalid_fields_is_rejected(fields):
     with pytest.raises(ValueError, match="region"):
         ReplicationRegion(**fields)
 
@@ -117,11 +117,11 @@ def test_a_region_that_cannot_be_reached_is_refused(fields):
     ("mode", "count", "needed"),
     [("async", 3, 1), ("quorum", 3, 2), ("quorum", 5, 3), ("quorum", 4, 3), ("sync", 3, 3)],
 )
-def test_acks_as_the_specification_counts_them(mode, count, needed):
+def test_required_acks_match_specification(mode, count, needed):
     assert acks_needed(ReplicationMode(mode), count) == needed
 
 
-def test_a_custom_resolution_is_refused_without_a_resolver():
+def test_custom_resolution_is_refused_without_a_resolver():
     one = Sibling(Stamp(1, 1, 1), VectorClock())
     with pytest.raises(ValueError, match="registered resolver"):
         resolve([one], ConflictResolution.CUSTOM)
@@ -129,7 +129,7 @@ def test_a_custom_resolution_is_refused_without_a_resolver():
         resolve([], ConflictResolution.LAST_WRITE_WINS)
 
 
-def test_first_and_last_write_win_as_they_say():
+def test_resolution_strategies_pick_first_or_last_write():
     old, new = (Sibling(Stamp(a, 1, a), VectorClock()) for a in (1, 2))
     deleted = Sibling(Stamp(3, 1, 0), VectorClock(), is_tombstone=True)
     both = [new, old, deleted]
@@ -138,7 +138,7 @@ def test_first_and_last_write_win_as_they_say():
     assert resolve(both, ConflictResolution.VECTOR_CLOCK_MERGE).losers == (deleted, old)
 
 
-def test_lag_is_summed_up_by_nearest_rank():
+def test_lag_summary_uses_nearest_rank_percentile():
     ages = [float(age) for age in range(1, 101)]
     assert LagSummary.of(ages) == LagSummary(50.5, 100.0, 95.0)
     assert LagSummary.of([]) == LagSummary()

@@ -1,4 +1,4 @@
-"""What is sent beside its lane, and in which company."""
+"""Which bodies are sent outside their lane, and in which stream."""
 
 import pytest
 
@@ -21,11 +21,11 @@ MIB = 1024 * 1024
         ([5 * MIB, 1], "large/photos"),
     ],
 )
-def test_only_what_needs_a_transfer_of_its_own_leaves_its_lane(sizes, stream):
+def test_only_bodies_above_inline_limit_get_a_separate_stream(sizes, stream):
     assert stream_of(sizes, "photos", "", inline_max_bytes=INLINE) == stream
 
 
-def test_no_stream_of_a_rule_holds_another_size():
+def test_each_size_class_of_a_rule_has_separate_streams():
     streams = {small_stream("photos")} | {
         stream_of([size], "photos", f"key {number}", inline_max_bytes=INLINE)
         for size in (MIB, 2 * MIB)

@@ -10,7 +10,7 @@ LIMITS = Limits(compared_seconds=3600, canary_seconds=150)
 GOOD = Evidence(compared_age_seconds=100, is_equal=True, canary_age_seconds=10)
 
 
-def test_three_kinds_of_evidence_make_it_true():
+def test_link_is_in_sync_only_with_all_three_kinds_of_evidence():
     assert judge(GOOD, LIMITS).is_in_sync
     assert not judge(Evidence(), LIMITS).is_in_sync
 
@@ -28,7 +28,7 @@ def test_three_kinds_of_evidence_make_it_true():
         ({"canary_age_seconds": 151}, "last canary"),
     ],
 )
-def test_each_missing_piece_is_named(change, reason):
+def test_each_missing_piece_of_evidence_is_named(change, reason):
     truth = judge(replace(GOOD, **change), LIMITS)
     assert not truth.is_in_sync
     assert len(truth.reasons) == 1

@@ -13,13 +13,13 @@ def mesh(*places):
     return [rule(s, t) for s in places for t in places if s != t]
 
 
-def test_a_full_mesh_and_a_single_copy_need_nothing():
+def test_full_mesh_and_one_way_copy_raise_no_warnings():
     assert warnings(mesh(A, B)) == []
     assert warnings(mesh(A, B, C)) == []
     assert warnings([rule(A, B)]) == []
 
 
-def test_a_hub_reaches_everybody_when_it_forwards():
+def test_hub_reaches_all_regions_only_with_forwarding():
     spokes = [rule(A, B), rule(C, B)]
     back = [rule(B, A), rule(B, C)]
     assert any("does not reach photos in c" in text for text in warnings(spokes + back))
@@ -27,13 +27,13 @@ def test_a_hub_reaches_everybody_when_it_forwards():
     assert warnings(spokes + forwarding) == []
 
 
-def test_a_missing_edge_of_a_mesh_is_named():
+def test_missing_edge_of_a_mesh_is_named():
     edges = [edge for edge in mesh(A, B, C) if (edge.source, edge.target) != (B, A)]
     (text,) = [text for text in warnings(edges) if "are not copied back" in text]
     assert text.startswith("photos in a is copied to photos in b")
 
 
-def test_bytes_are_not_changed_in_a_ring():
+def test_body_transform_in_replication_cycle_is_flagged():
     changing = rule(A, B, changes_bodies=True)
     assert lossy_ring(changing, []) == ""
     assert "both directions" in lossy_ring(changing, [rule(B, A)])

@@ -1,4 +1,4 @@
-"""What is said of one key in plain words, and which rules are said to send it."""
+"""The plain-language verdict on one key, and which rules are reported to send it."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def say(members=THREE, west=None, leg=None, problem=""):
     return verdict(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
 
 
-def test_what_waits_is_named_with_its_reason():
+def test_verdict_names_pending_change_and_its_reason():
     assert say(west=OLD, leg=RESTS) == (
         "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest version has "
         "waited for 12 s: the link is not retried until 10:31:05 UTC (No route)."
@@ -61,11 +61,11 @@ def test_what_waits_is_named_with_its_reason():
         (None, None, "does not have it; no rule sends the newest version there."),
     ],
 )
-def test_each_region_gets_a_sentence(west, leg, said):
+def test_verdict_describes_state_of_each_region(west, leg, said):
     assert say(west=west, leg=leg).endswith(said)
 
 
-def test_a_region_that_says_nothing_may_have_it():
+def test_verdict_uses_delivery_state_for_unresponsive_region():
     delivered = Leg(state=LegState.DELIVERED)
     assert say(problem="silent", leg=delivered).endswith(
         "eu-west-1 does not answer; the newest version was delivered there."
@@ -75,7 +75,7 @@ def test_a_region_that_says_nothing_may_have_it():
     assert "minio cannot be asked; the newest version has waited for 12 s" in said
 
 
-def test_members_that_lack_it_or_are_silent_are_named():
+def test_verdict_names_lagging_and_unresponsive_members():
     members = [THREE[0], Answer(name="node-2", served=OLD), Answer(name="node-3", problem="silent")]
     said = verdict(members, [], known=[NEW], legs={}, now_ms=NOW_MS)
     assert said == (
@@ -84,7 +84,7 @@ def test_members_that_lack_it_or_are_silent_are_named():
     )
 
 
-def test_a_delete_is_told_as_one():
+def test_verdict_reports_deleted_or_missing_key():
     gone = served(4, ServedKind.DELETE_MARKER)
     members = [Answer(name="node-1", served=gone)]
     assert say(members, west=gone) == "Deleted on 1 of 1 node. It is deleted in eu-west-1 too."
@@ -96,7 +96,7 @@ def rule(name, **more):
     return Rule(**{"name": name, "bucket": "photos", "region": "eu-west-1", **more})
 
 
-def test_every_rule_has_its_reason():
+def test_trace_explains_why_each_rule_does_not_send_key():
     rules = [
         rule("first", priority=9, is_paused=True),
         rule("second", priority=5),

@@ -1,4 +1,4 @@
-"""One sentence says why a key is not somewhere, and the steps say how it came to that."""
+"""The trace headline says why a key is missing somewhere; the steps show its history."""
 
 from dataclasses import replace
 
@@ -100,30 +100,30 @@ def story(west=None, leg=None, *, rules=(), members=None, problem=""):
         ),
     ],
 )
-def test_the_headline_says_where_it_is_not_and_why(west, leg, rules, headline, tone):
+def test_headline_says_where_key_is_missing_and_why(west, leg, rules, headline, tone):
     found = story(west, leg, rules=rules)
     assert (found.headline, found.tone) == (headline, tone)
 
 
-def test_a_node_that_is_behind_or_silent_is_named():
+def test_summary_flags_lagging_and_unresponsive_nodes():
     members = [place("node-1", NEW), place("node-2", OLD), place("node-3", problem="no answer")]
     found = story(NEW, members=members, rules=[rule()])
     assert found.headline == "On 1 of 3 nodes: node-3 did not answer"
     assert [node.tone for node in found.nodes] == ["ok", "warn", "bad"]
 
 
-def test_a_region_that_cannot_be_asked_is_believed_to_have_what_was_delivered():
+def test_region_that_cannot_be_queried_shows_delivery_state():
     found = story(leg=Leg(state=LegState.DELIVERED), problem="it cannot be asked", rules=[rule()])
     assert (found.tone, found.regions[0].state) == ("ok", "Delivered")
 
 
-def test_what_nobody_has_is_said_so():
+def test_headline_reports_key_missing_from_all_nodes():
     empty = [place("node-1")]
     assert story(members=empty).headline == "No node of this region has this key"
     assert story(NEW, members=empty).headline.startswith("Only in eu-west-1")
 
 
-def test_the_steps_tell_checks_failures_and_the_next_attempt():
+def test_timeline_lists_rule_checks_failures_and_next_attempt():
     failed = Leg(
         state=LegState.RETRY,
         attempts=3,
@@ -145,7 +145,7 @@ def test_the_steps_tell_checks_failures_and_the_next_attempt():
     assert found[4].at.isoformat() == "2026-12-17T10:31:05+00:00" and found[4].delivery == 7
 
 
-def test_what_a_later_release_tells_otherwise_is_left_out():
+def test_event_in_unknown_format_is_unreadable():
     leg = Leg(state=LegState.WAITING)
     assert is_readable(event(leg))
     assert not is_readable({})

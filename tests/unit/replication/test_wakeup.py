@@ -1,4 +1,4 @@
-"""Workers that wait for the log are woken at once, and get on without that too."""
+"""Workers that wait for the log are woken immediately, and fall back to polling."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from replication.log import doorbell
 
 
-def test_one_call_wakes_all_that_wait(settings, tmp_path, monkeypatch):
+def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
     settings.RS3GW_DATA_DIR = tmp_path
     # A worker that is not woken runs out of time before it looks again.
     monkeypatch.setattr(doorbell, "POLL_SECONDS", 30)

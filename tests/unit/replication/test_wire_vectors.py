@@ -1,4 +1,4 @@
-"""What nodes of protocol version 1 say, byte for byte: every later release must read it.
+"""Messages of protocol version 1, byte for byte: every later release must read them.
 
 A release that changes a file in `tests/vectors/wire-1` does not understand its predecessors.
 """
@@ -145,11 +145,11 @@ WRITTEN = {
 
 
 @pytest.mark.parametrize("name", WRITTEN)
-def test_version_1_is_written_as_ever(name):
+def test_wire_version_1_encoding_matches_vectors(name):
     assert WRITTEN[name]() == read(name)
 
 
-def test_version_1_is_read_as_ever():
+def test_wire_version_1_vectors_are_decoded():
     headers = json.loads(read("signature.json"))
     asked = {"method": REQUEST.method, "target": REQUEST.target, "now": REQUEST.unix_seconds}
     stream = frames.decode([read("frames.bin")], about="events", keys=[LinkKey.of(SECRET)])
