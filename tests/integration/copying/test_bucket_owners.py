@@ -53,7 +53,7 @@ def delete():
     bucket_writes.delete_bucket(bucket=bucket)
 
 
-def pass_to(owner):
+def recreate_for(owner):
     delete()
     return create(owner)
 
@@ -87,11 +87,11 @@ def rule(regions):
 
 
 def test_rule_sends_only_changes_of_its_own_bucket_owner(rule):
-    put(pass_to("bob"), "of-bob")
+    put(recreate_for("bob"), "of-bob")
     assert (sent(), in_effect()) == ({"of-alice": "first"}, [])
     save_rule("second", destination_bucket="elsewhere", priority=9)
     assert (sent(), in_effect()) == ({"of-alice": "first", "of-bob": "second"}, ["second"])
-    put(pass_to("alice"), "again")
+    put(recreate_for("alice"), "again")
     assert (sent()["again"], in_effect()) == ("first", ["first"])
 
 
@@ -101,7 +101,7 @@ def test_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it(r
     save_rule("early")
     assert sent() == {}
     put(create("bob"), "first")
-    put(pass_to("carol"), "later")
+    put(recreate_for("carol"), "later")
     assert sent() == {"first": "early"}
 
 
@@ -119,7 +119,7 @@ def test_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
 
 
 def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(rule):
-    put(pass_to("bob"), "of-bob")
+    put(recreate_for("bob"), "of-bob")
     region_writes.pause_rule(rule, author="ann")
     region_writes.resume_rule(rule, author="ann")
     edited = save_rule("first", destination_bucket="elsewhere")
@@ -130,7 +130,7 @@ def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(
 
 
 def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule):
-    pass_to("bob")
+    recreate_for("bob")
     region_writes.delete_rule(rule=rule)
     new = save_rule("first", destination_bucket="elsewhere")
     with pytest.raises(ControlError, match="made for the bucket photos of alice"):
@@ -139,7 +139,7 @@ def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule)
 
 def test_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule):
     value = {k: v for k, v in registers.read("rule", "first").items() if not k.startswith("owner")}
-    put(pass_to("bob"), "of-bob")
+    put(recreate_for("bob"), "of-bob")
     put_register(scope="rule", name="old", value=value | {"priority": 9})
     BucketReplicationConfig.objects.update(owner="")
     rule_owners.after_migration(apps)
@@ -162,7 +162,7 @@ def test_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_name
 @pytest.mark.parametrize("kind", ["empty", "verify"])
 def test_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
     job = controls.start(Order(kind=kind, bucket=NAME, region=WEST * (kind == "verify")), "test")
-    pass_to("bob")
+    recreate_for("bob")
     turns.work_on_all([job])
     assert job.state == "cancelled"
     assert job.last_error.startswith("The bucket photos of alice was deleted, and another account")
@@ -171,7 +171,7 @@ def test_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
 def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
     order = Order(kind="empty", bucket=NAME)
     controls.pause(controls.start(order, "test"), author="ann")
-    pass_to("bob")
+    recreate_for("bob")
     assert controls.start(order, "test").state == "running"
 
 
@@ -179,7 +179,7 @@ def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
     bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
     allowed_buckets.save(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):
-        pass_to(owner)
+        recreate_for(owner)
         throttling.forget_limits()
         assert bool(throttling.rule_limits(rule.to_rule())) == applies
         assert bool(allowed_buckets.sources_of(NAME, owner)) == applies
@@ -215,7 +215,7 @@ def test_former_owners_delete_hold_does_not_affect_next_owner(rule, settings):
         return len(held)
 
     assert held_of(stored.get_bucket(NAME), 2) == 2
-    assert held_of(pass_to("bob"), 1) == 0
+    assert held_of(recreate_for("bob"), 1) == 0
     assert DeleteHold.objects.filter(state="held").count() == 1
 
 

@@ -56,7 +56,7 @@ def refusals():
     return set(Refusal.objects.values_list("bucket", "account", "cause"))
 
 
-def ask(source, destination):
+def check_permission(source, destination):
     return permission.ask(WEST, bucket=get_bucket(source), destination_bucket=destination)
 
 
@@ -80,7 +80,7 @@ def test_another_accounts_bucket_is_refused_and_other_buckets_arrive(regions, al
     copy_to(WEST, "photos", name)
     copy_to(WEST, "films", "films")
     assert deliver(WEST) == ["parked"] * 4 + ["applied"] * 2
-    answer = ask("photos", name)
+    answer = check_permission("photos", name)
     assert not answer.is_allowed
     assert "s3:ReplicateObject" in answer.reason
     assert "bob" not in answer.reason
@@ -151,7 +151,7 @@ def test_same_account_bucket_accepts_objects_and_keeps_access_settings(regions, 
     bucket_writes.delete_bucket_setting(bucket=alices, name="public_access_block")
     copy_to(WEST, "photos", "payroll")
     assert "parked" not in deliver(WEST)
-    assert ask("photos", "payroll") == permission.Permission(is_allowed=True)
+    assert check_permission("photos", "payroll") == permission.Permission(is_allowed=True)
     with regions.at(WEST):
         assert Bucket.objects.get().incarnation == before.incarnation
         assert settings_of("payroll") == {"public_access_block": BLOCK, "tagging": "{}"}
@@ -174,7 +174,7 @@ def test_second_source_does_not_change_the_policy_of_a_copy(regions, alices):
 def test_policy_replicates_from_source_to_copy_but_not_back(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
-    assert ask("photos", "").takes_access_settings
+    assert check_permission("photos", "").takes_access_settings
     with regions.at(WEST):
         assert settings_of("photos")["policy"] == PUBLIC
         bucket_writes.delete_bucket_setting(bucket=get_bucket("photos"), name="policy")
@@ -252,8 +252,8 @@ def test_bucket_policy_allows_replication_of_named_keys_and_actions(regions, ali
         text = policy("Allow", alice, "s3:ReplicateObject", "arn:aws:s3:::inbox/in/*")
         create("inbox", "bob", policy=text)
     create("films", "carol")
-    assert ask("photos", "inbox").is_allowed
-    assert not ask("films", "inbox").is_allowed
+    assert check_permission("photos", "inbox").is_allowed
+    assert not check_permission("films", "inbox").is_allowed
     copy_to(WEST, "photos", "inbox")
     deliver(WEST)
     put(alices, "in/a")
@@ -281,12 +281,12 @@ def test_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(r
         create("own", "alice")
         region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
     create("films", "alice")
-    assert ask("photos", "").is_allowed
-    assert not ask("films", "own").is_allowed
-    assert not ask("films", "new").is_allowed
+    assert check_permission("photos", "").is_allowed
+    assert not check_permission("films", "own").is_allowed
+    assert not check_permission("films", "new").is_allowed
     with regions.at(WEST):
         openings.open_bucket(bucket=get_bucket("own"), region=EAST, account="alice", author="olga")
-    assert ask("films", "own").is_allowed
+    assert check_permission("films", "own").is_allowed
 
 
 def test_region_with_other_accounts_may_drill_once_both_share_failover(regions, west):
@@ -294,9 +294,9 @@ def test_region_with_other_accounts_may_drill_once_both_share_failover(regions, 
     with regions.at(WEST):
         region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
         share_agreements.share_with_region(ReplicationRegion.objects.get(), ["failover"])
-    assert not ask("rs3gw-drill-1", "").is_allowed
+    assert not check_permission("rs3gw-drill-1", "").is_allowed
     share_agreements.share_with_region(west, ["failover"])
-    assert ask("rs3gw-drill-1", "").is_allowed
+    assert check_permission("rs3gw-drill-1", "").is_allowed
 
 
 def test_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
@@ -321,4 +321,4 @@ def test_bucket_renamed_by_earlier_release_gets_its_name_back(regions, alices):
 
 def test_permission_check_returns_none_for_unreachable_region(regions, alices):
     regions.is_down = True
-    assert ask("photos", "") is None
+    assert check_permission("photos", "") is None

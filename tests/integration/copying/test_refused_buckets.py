@@ -170,7 +170,9 @@ def test_changes_still_denied_by_policy_are_not_resent_every_round(regions, arch
     assert (status_of(archive, "in/a"), status_of(archive, "out/a")) == ("COMPLETED", "FAILED")
 
 
-def test_refused_bucket_does_not_block_other_buckets(regions, archive, photos, settings, monkeypatch):
+def test_refused_bucket_does_not_block_other_buckets(
+    regions, archive, photos, settings, monkeypatch
+):
     monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 3)
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 3
     for number in range(6):
@@ -237,9 +239,7 @@ def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     assert in_west(regions, "archive") == {"a": "x"}
 
 
-def test_changes_beyond_parked_limit_are_pending_until_backfilled(
-    regions, archive, monkeypatch
-):
+def test_changes_beyond_parked_limit_are_pending_until_backfilled(regions, archive, monkeypatch):
     monkeypatch.setattr(resending, "PARKED_MAX", 2)
     for key in "abcd":
         put(archive, key)

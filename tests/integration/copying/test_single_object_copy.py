@@ -27,7 +27,9 @@ def test_single_object_copy_ignores_rule_filter(regions, west, old, finish):
         assert texts("photos") == {"k1": "text 1"}
 
 
-def test_single_object_copy_needs_existing_object_but_no_rule(regions, west, old, finish, monkeypatch):
+def test_single_object_copy_needs_existing_object_but_no_rule(
+    regions, west, old, finish, monkeypatch
+):
     finish(copy(old, "k2"))
     with regions.at(WEST):
         assert texts("photos") == {"k2": "text 2"}

@@ -76,14 +76,14 @@ class PeerState:
         if self.release == "earlier" and path == "/_cluster/digest":
             body = json.dumps({k: v for k, v in json.loads(body).items() if k in OLD_FIELDS})
         here, sums = capture(), capture(SUMS)
-        put_in_place(self.rows)
+        load_rows(self.rows)
         IndexSumState.objects.all().delete()
         try:
             answer = self._answer(method, path, body)
             self.rows = capture()
         finally:
-            put_in_place(here)
-            put_in_place(sums)
+            load_rows(here)
+            load_rows(sums)
         if path == "/_cluster/digest":
             self.items_sent += len(json.loads(answer.content).get("items", ()))
         return cluster_transport.PeerResponse(answer.status_code, answer.headers, answer.content)
@@ -98,7 +98,7 @@ def capture(tables=TABLES):
     return {model: list(model.objects.order_by("pk")) for model in tables}
 
 
-def put_in_place(rows):
+def load_rows(rows):
     for model in reversed(rows):
         model.objects.all().delete()
     for model in rows:
@@ -142,7 +142,7 @@ def add_rows(count, step):
         row.save()
 
 
-def look(peer, repairs_max=1000, **options):
+def run_comparison(peer, repairs_max=1000, **options):
     job = Comparison(peer="east-2", state="done", **options)
     compare.compare_with(cluster_selectors.member("east-2"), job, repairs_max, lambda: None)
     return job
@@ -155,7 +155,7 @@ def text_of(bucket, key):
 
 @with_either_release
 def test_identical_indexes_compare_equal(peer):
-    report = look(peer)
+    report = run_comparison(peer)
     assert report.is_equal
     assert report.total == 1
     assert ("POST", "/_cluster/digest") in peer.requests
@@ -164,13 +164,13 @@ def test_identical_indexes_compare_equal(peer):
 @with_either_release
 def test_locally_lost_row_is_detected_and_restored_from_peer(bucket, peer):
     ObjectVersion.objects.filter(key="k3").delete()
-    report = look(peer, repairs_max=0)
+    report = run_comparison(peer, repairs_max=0)
     assert report.causes == {"missing_here": 1}
     assert report.sample == [{"bucket": "photos", "key": "k3", "cause": "missing_here"}]
     assert text_of(bucket, "k3") is None
-    assert look(peer).keys_repaired == 1
+    assert run_comparison(peer).keys_repaired == 1
     assert text_of(bucket, "k3") == "text 3"
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
 
 
 @with_either_release
@@ -182,21 +182,21 @@ def test_repair_sends_missing_changes_to_peer(bucket, peer):
         bucket=bucket, key="k0", version_id=None, name=TAGGING, value=lambda _: {"a": "1"}
     )
     bucket_writes.put_bucket_setting(bucket=bucket, name="tagging", value="<Tagging/>")
-    report = look(peer)
+    report = run_comparison(peer)
     assert report.causes == {"missing_there": 1, "concurrent": 2, "attribute": 1}
     assert report.is_control_equal
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
     assert capture_keys(peer.rows) == capture_keys(capture())
 
 
 def test_comparison_reads_only_entries_near_a_difference(bucket, peer):
     add_rows(50, step=10_000)
     peer.rows = capture()
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
     assert peer.items_sent == 0
     ObjectVersion.objects.filter(key="row-30").delete()
-    assert look(peer, bucket="another").is_equal
-    assert look(peer, bucket="photos").keys_repaired == 1
+    assert run_comparison(peer, bucket="another").is_equal
+    assert run_comparison(peer, bucket="photos").keys_repaired == 1
     assert peer.items_sent == 3
 
 
@@ -206,18 +206,18 @@ def test_key_differing_in_several_spans_is_counted_once(bucket, peer, monkeypatc
     peer.rows = capture()
     for number in range(3):
         put(bucket, f"row-{number}", "newer")
-    assert look(peer, repairs_max=0).causes == {"concurrent": 3}
+    assert run_comparison(peer, repairs_max=0).causes == {"concurrent": 3}
 
 
 @pytest.mark.parametrize(
     "damage", ["DELETE FROM {}", "UPDATE {} SET key = 'k8'", "UPDATE {} SET state = 'livd'"]
 )
 def test_comparison_detects_damage_missed_by_triggers(bucket, peer, damage, caplog):
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
     with connection.cursor() as cursor:
         cursor.execute(damage.format("storage_objectversion") + " WHERE key = 'k3'")
     IndexChange.objects.all().delete()
-    assert "k3" in [found["key"] for found in look(peer, repairs_max=0).sample]
+    assert "k3" in [found["key"] for found in run_comparison(peer, repairs_max=0).sample]
     assert "did not match their sums" in caplog.text
 
 
@@ -227,19 +227,21 @@ def test_large_index_is_recounted_incrementally(bucket, peer, monkeypatch, by_sc
     monkeypatch.setattr(index_sums, "COMPARISON_ROWS", 2)
     add_rows(9, step=1000)
     peer.rows = capture()
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
     ObjectVersion.objects.filter(key="row-7").delete()
     IndexChange.objects.all().delete()
     if by_scrub:
         scrub.read_all(Turn.take(start_scrub("test")), tranquility=0)
-    assert [look(peer).keys_repaired for _ in range(3)] == ([1, 0, 0] if by_scrub else [0, 0, 1])
+    assert [run_comparison(peer).keys_repaired for _ in range(3)] == (
+        [1, 0, 0] if by_scrub else [0, 0, 1]
+    )
 
 
 def test_comparison_fails_while_index_sums_are_incomplete(bucket, peer, monkeypatch):
     monkeypatch.setattr(index_sums, "TURN_SECONDS", 0)
     monkeypatch.setattr(compare, "SUMS_WAIT_SECONDS_MAX", 0)
     with pytest.raises(ControlError, match="This node is still computing the sums"):
-        look(peer)
+        run_comparison(peer)
 
 
 def capture_keys(rows):
@@ -261,8 +263,8 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = placed(9, is_here=True) if row.key == "k2" else row.placing
-    assert look(peer).causes == {"concurrent": 2}
-    assert look(peer).is_equal
+    assert run_comparison(peer).causes == {"concurrent": 2}
+    assert run_comparison(peer).is_equal
     assert (text_of(bucket, "k1"), text_of(bucket, "k2")) == (None, "text 2")
     # That one was written in this region.
     assert text_of(bucket, "k3") == "text 3"
@@ -273,13 +275,13 @@ def test_tombstones_purged_on_peer_are_not_differences(bucket, peer):
     object_writes.delete_object(bucket=bucket, key="k4", version_id="null")
     peer.rows[ObjectVersion] = [r for r in peer.rows[ObjectVersion] if r.key != "k4"]
     peer.frontiers = {actor: seq + 10 for actor, seq in peer.frontiers.items()}
-    assert look(peer).is_equal
+    assert run_comparison(peer).is_equal
 
 
 @with_either_release
 def test_comparison_respects_repair_limit(bucket, peer):
     ObjectVersion.objects.all().delete()
-    report = look(peer, repairs_max=2)
+    report = run_comparison(peer, repairs_max=2)
     assert (report.keys_differing, report.keys_repaired, report.keys_left) == (5, 2, 3)
 
 
@@ -288,7 +290,7 @@ def test_key_arriving_between_two_passes_counts_as_in_flight(bucket, peer, monke
     ObjectVersion.objects.filter(key="k3").delete()
     arriving = {**vars(clock), "sleep": lambda _: ObjectVersion.objects.bulk_create(lost)}
     monkeypatch.setattr(compare, "clock", SimpleNamespace(**arriving))
-    report = look(peer)
+    report = run_comparison(peer)
     assert report.is_equal
     assert report.keys_in_flight == 1
 

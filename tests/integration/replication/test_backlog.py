@@ -20,7 +20,7 @@ from rs3gw.storage import clock_shards
 pytestmark = pytest.mark.usefixtures("db")
 
 
-def a_put(bucket):
+def put_request(bucket):
     request = S3Request("PUT", "/photos/cat", "", {}, {})
     request.bucket = bucket
     return request
@@ -38,7 +38,7 @@ def bucket(db):
     return bucket_writes.create_bucket(name="photos")
 
 
-def behind(monkeypatch, **fields):
+def set_backlog(monkeypatch, **fields):
     monkeypatch.setattr(backlog, "current", lambda: Backlog(**fields))
 
 
@@ -64,25 +64,25 @@ def test_backlog_is_queried_at_most_once_a_second(django_assert_num_queries):
 
 
 def test_write_reports_lag_and_proceeds_by_default(bucket, monkeypatch):
-    behind(monkeypatch, age_seconds=3600.0, events=5)
-    request = a_put(bucket)
+    set_backlog(monkeypatch, age_seconds=3600.0, events=5)
+    request = put_request(bucket)
     views.apply_backpressure(request, "PutObject")
     assert request.lag_seconds == "3600.0"
     assert "GetObject" not in views.WRITES
 
 
 def test_backpressure_rejects_or_delays_writes_but_not_deletes(bucket, monkeypatch):
-    behind(monkeypatch, age_seconds=3600.0, events=5)
+    set_backlog(monkeypatch, age_seconds=3600.0, events=5)
     bucket_writes.put_backpressure(bucket, {"policy": "reject"}, author="ann")
     bucket.refresh_from_db()
     with pytest.raises(BacklogTooLong):
-        views.apply_backpressure(a_put(bucket), "PutObject")
-    views.apply_backpressure(a_put(bucket), "DeleteObject")
+        views.apply_backpressure(put_request(bucket), "PutObject")
+    views.apply_backpressure(put_request(bucket), "DeleteObject")
     naps = []
     monkeypatch.setattr(common.clock, "sleep", naps.append)
     bucket_writes.put_backpressure(bucket, {"policy": "delay"}, author="ann")
     bucket.refresh_from_db()
-    views.apply_backpressure(a_put(bucket), "PutObject")
+    views.apply_backpressure(put_request(bucket), "PutObject")
     assert naps == [0.25]
 
 

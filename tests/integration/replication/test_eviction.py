@@ -50,7 +50,7 @@ def open_ids():
     return progress.evicted_ids()
 
 
-def told(**section):
+def gossip_section(**section):
     base = {"actor": PEER, "incarnation": 3, "frontiers": {str(PEER): 0}, "settled": {}}
     return {**base, **section}
 
@@ -126,15 +126,15 @@ def test_evicted_or_removed_sender_is_outdated(three):
 
 
 def test_eviction_is_gossiped_and_ends_on_rejoin(three):
-    eviction.save_from_gossip("node-2", told(evicted={"node-3": [5, "away"]}))
+    eviction.save_from_gossip("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == {"node-3"}
     assert eviction.for_gossip()["evicted"] == {"node-3": [5, "away"]}
-    eviction.save_from_gossip("node-3", told(actor=THIRD, rejoined=4))
+    eviction.save_from_gossip("node-3", gossip_section(actor=THIRD, rejoined=4))
     assert open_ids() == {"node-3"}
-    eviction.save_from_gossip("node-3", told(actor=THIRD, rejoined=6))
+    eviction.save_from_gossip("node-3", gossip_section(actor=THIRD, rejoined=6))
     assert open_ids() == set()
     assert Lane.objects.filter(destination="node-3").exists()
-    eviction.save_from_gossip("node-2", told(evicted={"node-3": [5, "away"]}))
+    eviction.save_from_gossip("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == set()
 
 
@@ -149,7 +149,14 @@ def test_eviction_ends_when_node_gets_new_disk_or_leaves(three):
 
 
 @pytest.mark.parametrize(
-    "section", [None, [], {"evicted": 3}, told(frontiers=[1]), told(skipped={"": [[1, 2]]})]
+    "section",
+    [
+        None,
+        [],
+        {"evicted": 3},
+        gossip_section(frontiers=[1]),
+        gossip_section(skipped={"": [[1, 2]]}),
+    ],
 )
 def test_malformed_eviction_gossip_is_ignored(three, section):
     eviction.save_from_gossip("node-2", section)
@@ -161,21 +168,21 @@ def test_frontier_reports_are_rate_limited(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
     progress.forget_member("node-2")
-    eviction.save_from_gossip("node-2", told())
+    eviction.save_from_gossip("node-2", gossip_section())
     first = MemberFrontier.objects.get(node_id="node-2")
     now[0] += 1
-    eviction.save_from_gossip("node-2", told(settled={str(PEER): 1}))
+    eviction.save_from_gossip("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {}
     now[0] += 2
-    eviction.save_from_gossip("node-2", told(settled={str(PEER): 1}))
+    eviction.save_from_gossip("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {str(PEER): 1}
-    eviction.save_from_gossip("node-2", told(actor=THIRD))
+    eviction.save_from_gossip("node-2", gossip_section(actor=THIRD))
     assert MemberFrontier.objects.count() == 1
 
 
 def test_gossip_closes_only_gaps_skipped_for_this_node(three):
     eviction.save_from_gossip(
-        "node-2", told(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
+        "node-2", gossip_section(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
     assert progress.own_progress().frontiers[PEER] == 3
     assert THIRD not in progress.own_progress().frontiers
@@ -202,13 +209,15 @@ def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
 # --- the evicted node's own side -------------------------------------------------------------
 
 
-def hear_of_own_eviction(three):
-    eviction.save_from_gossip("node-2", told(evicted={three.own.node_id: [3, "away for a week"]}))
+def receive_own_eviction(three):
+    eviction.save_from_gossip(
+        "node-2", gossip_section(evicted={three.own.node_id: [3, "away for a week"]})
+    )
     cluster_selectors.forget()
 
 
 def test_node_notified_of_its_eviction_rejoins_once(three):
-    hear_of_own_eviction(three)
+    receive_own_eviction(three)
     own = cluster_selectors.read().own
     assert (own.lifecycle, own.is_member) == (Lifecycle.STARTING, False)
     assert progress.is_rejoining()
@@ -217,7 +226,7 @@ def test_node_notified_of_its_eviction_rejoins_once(three):
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
     cluster_selectors.forget()
     assert eviction.for_gossip()["rejoined"] == 3
-    hear_of_own_eviction(three)
+    receive_own_eviction(three)
     assert not progress.is_rejoining()
 
 
@@ -256,11 +265,11 @@ def member(monkeypatch):
 
 
 def reviewed(three):
-    hear_of_own_eviction(three)
+    receive_own_eviction(three)
     return returned_members.review(cluster_selectors.member("node-2"))
 
 
-def shown(bucket):
+def listed_keys(bucket):
     return sorted(
         key
         for key in ObjectVersion.objects.values_list("key", flat=True).distinct()
@@ -277,7 +286,7 @@ def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, m
         "wins": ["version"],
     }
     assert reviewed(three) == 1
-    assert shown(bucket) == ["there", "wins"]
+    assert listed_keys(bucket) == ["there", "wins"]
     assert [row.key for row in QuarantinedVersion.objects.all()] == ["unknown"]
     events = ReplicationEventRecord.objects.filter(key__gt="").order_by("key")
     assert list(events.values_list("kind", "key")) == [
@@ -289,10 +298,10 @@ def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, m
 
 
 def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
-    hear_of_own_eviction(three)
+    receive_own_eviction(three)
     three.put(bucket, "new")
     assert returned_members.review(cluster_selectors.member("node-2")) == 0
-    assert shown(bucket) == ["new"]
+    assert listed_keys(bucket) == ["new"]
     assert ReplicationEventRecord.objects.filter(key="new").exists()
     assert not SkippedEvent.objects.filter(actor__in=ClockShard.objects.values("actor")).filter(
         high__gte=ReplicationEventRecord.objects.get(key="new").seq
@@ -302,7 +311,7 @@ def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
 def test_node_that_was_not_evicted_quarantines_nothing(three, bucket, member):
     three.put(bucket, "k")
     assert returned_members.review(cluster_selectors.member("node-2")) == 0
-    assert shown(bucket) == ["k"]
+    assert listed_keys(bucket) == ["k"]
 
 
 def test_accepting_quarantined_object_writes_it_again(three, bucket, member):
@@ -328,11 +337,11 @@ def test_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket,
     taken = bucket_writes.create_bucket(name=bucket.name, owner="bob")
     with pytest.raises(ControlError, match="another account has its name"):
         eviction.accept_quarantined(row, author="olga")
-    assert shown(taken) == []
+    assert listed_keys(taken) == []
     bucket_writes.delete_bucket(bucket=taken)
     again = bucket_writes.create_bucket(name=bucket.name, owner=bucket.owner)
     eviction.accept_quarantined(row, author="olga")
-    assert shown(again) == ["k"]
+    assert listed_keys(again) == ["k"]
 
 
 def test_quarantined_object_does_not_overwrite_newer_object(three, bucket, member):

@@ -23,20 +23,20 @@ def bucket(db):
     clock_shards.init_clock()
     made = bucket_writes.create_bucket(name="photos")
     put(made, "first", "text")
-    kept()
+    stored_sums()
     return made
 
 
-def kept():
+def stored_sums():
     assert any(index_sums.update() for _ in range(20))
     assert not IndexChange.objects.exists()
     return set(IndexSum.objects.values_list("actor", "span", "total"))
 
 
-def computed_anew():
+def recomputed_sums():
     for model in (IndexChange, IndexSum, IndexSumState):
         model.objects.all().delete()
-    return kept()
+    return stored_sums()
 
 
 def test_span_sums_match_known_values():
@@ -65,16 +65,16 @@ def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monke
             if rng.random() < 0.2:
                 index_sums.fold()
         position, _ = index_sums.recount(position)
-    assert kept() == computed_anew() != set()
+    assert stored_sums() == recomputed_sums() != set()
 
 
 def test_sums_follow_moved_entries_and_are_deleted_with_bucket(bucket):
-    before = kept()
+    before = stored_sums()
     other = bucket_writes.create_bucket(name="other")
     ObjectVersion.objects.update(bucket=other)
-    assert before != kept() == computed_anew()
+    assert before != stored_sums() == recomputed_sums()
     other.delete()
-    assert kept() == set()
+    assert stored_sums() == set()
 
 
 def test_dropped_trigger_is_recreated_on_next_update(bucket):
@@ -84,7 +84,7 @@ def test_dropped_trigger_is_recreated_on_next_update(bucket):
     put(bucket, "unrecorded", "text")
     index_sums.update(recount_rows=1)
     put(bucket, "recorded", "text")
-    assert kept() == computed_anew()
+    assert stored_sums() == recomputed_sums()
 
 
 @pytest.mark.django_db(transaction=True)
@@ -102,5 +102,5 @@ def test_sums_stay_correct_with_concurrent_writers_and_workers(bucket, caplog):
 
     with ThreadPoolExecutor(5) as pool:
         list(pool.map(repeat, range(5)))
-    assert kept() == computed_anew()
+    assert stored_sums() == recomputed_sums()
     assert "did not match" not in caplog.text

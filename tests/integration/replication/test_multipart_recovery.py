@@ -43,7 +43,7 @@ def complete(upload, named):
     return multipart_uploads.complete_upload(upload=upload, completion=completion)
 
 
-def again(upload, named):
+def repeat_completion(upload, named):
     return completed_before(bucket=upload.bucket, key="k", upload_id=upload.upload_id, parts=named)
 
 
@@ -61,12 +61,12 @@ def cut_off(monkeypatch, settings):
 
 
 def test_completion_without_quorum_is_indeterminate_until_confirmed(upload, named, cut_off):
-    for attempt in (complete, again):
+    for attempt in (complete, repeat_completion):
         with pytest.raises(WriteIndeterminate):
             attempt(upload, named)
     assert not EndedUpload.objects.get().is_confirmed
     cut_off()
-    assert again(upload, named)["etag"].endswith("-1")
+    assert repeat_completion(upload, named)["etag"].endswith("-1")
     assert EndedUpload.objects.get().is_confirmed
 
 
@@ -90,15 +90,15 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     gathered = multipart_uploads.Gathered(ended=ended)
     monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _: gathered)
     with pytest.raises(UploadSettling):
-        again(upload, named)
+        repeat_completion(upload, named)
     ended["is_confirmed"] = True
-    assert again(upload, named)["key"] == "k"
+    assert repeat_completion(upload, named)["key"] == "k"
 
 
 def test_completing_with_other_parts_is_not_a_repetition(upload, named):
     complete(upload, named)
-    assert again(upload, named) is not None
-    assert again(upload, [(2, named[0][1])]) is None
+    assert repeat_completion(upload, named) is not None
+    assert repeat_completion(upload, [(2, named[0][1])]) is None
 
 
 def test_part_uploaded_after_abort_is_rejected(upload, named):

@@ -40,7 +40,7 @@ def is_up_to_date():
     read_repair.note_frontiers("east-2", {})
 
 
-def let_pass(monkeypatch, seconds):
+def advance_clock(monkeypatch, seconds):
     now = clock.monotonic() + seconds
     monkeypatch.setattr(clock, "monotonic", lambda: now)
 
@@ -49,7 +49,7 @@ def forget_key(bucket, key):
     ObjectVersion.objects.filter(bucket=bucket, key=key).delete()
 
 
-def asked(what, outcome):
+def lookup_count(what, outcome):
     labels = {"what": what, "outcome": outcome}
     return REGISTRY.get_sample_value("rs3gw_missing_asked_total", labels) or 0
 
@@ -69,18 +69,18 @@ def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypa
     is_up_to_date()
     read_repair.note_frontiers("east-2", {FOREIGN: 9})
     assert not read_repair.seek_key(bucket, "k")
-    let_pass(monkeypatch, MOMENT_SECONDS)
-    before = asked("key", "found")
+    advance_clock(monkeypatch, MOMENT_SECONDS)
+    before = lookup_count("key", "found")
     assert read_repair.seek_key(bucket, "k")
     found = selectors.find_entry(bucket, "k")
     assert b"".join(bodies.open_body(found)) == b"text"
-    assert (others.asked, asked("key", "found") - before) == (1, 1)
+    assert (others.asked, lookup_count("key", "found") - before) == (1, 1)
 
 
 def test_peer_queries_stop_once_node_catches_up(region, others, bucket, monkeypatch):
     is_up_to_date()
     read_repair.note_frontiers("east-2", {FOREIGN: 1})
-    let_pass(monkeypatch, MOMENT_SECONDS)
+    advance_clock(monkeypatch, MOMENT_SECONDS)
     assert not read_repair.seek_key(bucket, "none") and others.asked == 1
     region.arrive(bucket, "k", FOREIGN, 1)
     assert not read_repair.seek_key(bucket, "none") and others.asked == 1

@@ -50,7 +50,7 @@ def upkeep():
     return garbage_collection.forget_tombstones()
 
 
-def deleted(region, bucket, key="k"):
+def put_and_delete(region, bucket, key="k"):
     region.put(bucket, key)
     region.delete(bucket, key)
 
@@ -63,7 +63,7 @@ def finish_lanes():
 
 
 def test_single_node_purges_its_tombstones(region, bucket):
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     assert tombstones() == 1
     assert upkeep() == 1
     assert tombstones() == 0
@@ -73,7 +73,7 @@ def test_single_node_purges_its_tombstones(region, bucket):
 
 def test_tombstone_below_minimum_age_is_kept(region, bucket, settings):
     settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 3600
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     assert upkeep() == 0
     assert tombstones() == 1
 
@@ -81,7 +81,7 @@ def test_tombstone_below_minimum_age_is_kept(region, bucket, settings):
 @pytest.mark.parametrize("liveness", ["alive", "failed"])
 def test_log_and_tombstone_are_kept_until_member_confirms(region, bucket, liveness):
     region.add("node-2", PEER, liveness=liveness)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     finish_lanes()
     assert upkeep() == 0
     assert ReplicationEventRecord.objects.exists()
@@ -94,7 +94,7 @@ def test_log_and_tombstone_are_kept_until_member_confirms(region, bucket, livene
 
 def test_frontier_report_from_replaced_disk_is_ignored(region, bucket):
     peer = region.add("node-2", PEER)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     region.say("node-2")
     peer.actor = THIRD
     peer.save()
@@ -104,7 +104,7 @@ def test_frontier_report_from_replaced_disk_is_ignored(region, bucket):
 
 def test_tombstones_are_kept_while_a_node_joins(region, bucket):
     joiner = region.add("node-2", PEER, state="joining", is_member=False)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     assert upkeep() == 0
     assert progress.of_region().blocked_because == "node-2 is joining"
     joiner.delete()
@@ -113,7 +113,7 @@ def test_tombstones_are_kept_while_a_node_joins(region, bucket):
 
 def test_tombstone_is_kept_while_changes_are_in_flight(region, bucket):
     region.add("node-2", PEER)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     region.say("node-2", frontiers={**_own(), PEER: 4})
     assert upkeep() == 0
     assert "node-2 are on their way" in progress.of_region().blocked_because
@@ -136,7 +136,7 @@ def test_tombstone_is_kept_while_replaced_write_is_in_a_log(region, bucket):
 
 def test_tombstone_and_losing_version_are_purged_together(region, bucket):
     region.add("node-2", PEER)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     region.arrive(bucket, "k", PEER, 1, ms=clock.now_ms() - 5000)
     told = {**_own(), PEER: 1}
     region.say("node-2", frontiers=told, settled={PEER: 0})
@@ -160,7 +160,7 @@ def test_late_write_does_not_resurrect_key_after_tombstone_purge(region, bucket)
 def test_purge_handles_several_pages_of_tombstones(region, bucket, monkeypatch):
     monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 3)
     for number in range(10):
-        deleted(region, bucket, f"k{number}")
+        put_and_delete(region, bucket, f"k{number}")
     region.put(bucket, "stays")
     assert upkeep() == 10
     assert [v.key for v in ObjectVersion.objects.all()] == ["stays"]
@@ -170,20 +170,20 @@ def test_purge_resumes_after_reaching_scan_limit(region, bucket, monkeypatch):
     monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 2)
     monkeypatch.setattr(garbage_collection, "TOMBSTONES_LOOKED_AT_MAX", 4)
     for number in range(6):
-        deleted(region, bucket, f"k{number}")
+        put_and_delete(region, bucket, f"k{number}")
     assert [upkeep(), upkeep()] == [4, 2]
 
 
 def test_running_job_can_block_tombstone_purge(region, bucket, monkeypatch):
     monkeypatch.setattr(progress, "why_tombstones_stay", lambda: "indexes are compared")
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     assert upkeep() == 0
     assert progress.of_region().blocked_because == "indexes are compared"
 
 
 def test_tombstone_is_kept_until_region_lane_passes_it(region, bucket):
     region.add("node-2", PEER)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     region.say("node-2")
     lane = Lane.objects.create(
         destination_kind=DestinationKind.REGION,
@@ -237,7 +237,7 @@ def test_done_deliveries_are_purged_and_parked_ones_kept(region, bucket):
 
 def test_deleted_bucket_is_purged_in_stages(region, bucket):
     region.add("node-2", PEER)
-    deleted(region, bucket)
+    put_and_delete(region, bucket)
     bucket_writes.put_bucket_setting(bucket=bucket, name="cors", value="x")
     region.say("node-2")
     upkeep()

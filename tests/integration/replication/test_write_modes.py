@@ -62,13 +62,13 @@ def region(db, monkeypatch, settings):
     monkeypatch.setattr(cluster_selectors, "quorum_size", lambda: 3)
     everybody = Electorate(frozenset({identity.load().node_id, *PEERS}))
     monkeypatch.setattr(cluster_selectors, "electorate", lambda: everybody)
-    played = Played()
+    played = FakeMembers()
     monkeypatch.setattr(engine.pusher, "push", played.push)
     members_answer(monkeypatch, played.ask)
     return played
 
 
-class Played:
+class FakeMembers:
     """What the peers do."""
 
     def __init__(self):

@@ -20,7 +20,7 @@ contexts = st.dictionaries(st.integers(1, 3), st.integers(1, 5), max_size=3).map
 IDS = ("1111", "2222", "3333", "4444")
 
 
-def born(index):
+def created_incarnation(index):
     return BucketGeneration(
         incarnation=IDS[index],
         name="photos",
@@ -33,7 +33,7 @@ def born(index):
 def knowledge(draw, index=0):
     """Return what some node knows of one life: its create or not, and some deletes."""
     life = (
-        born(index)
+        created_incarnation(index)
         if draw(st.booleans())
         else BucketGeneration(incarnation=IDS[index], name="photos")
     )
@@ -137,22 +137,22 @@ def test_version_of_old_incarnation_does_not_conflict_with_new_one():
 
 
 def test_earlier_owner_keeps_the_name():
-    anna, bob = families([born(1), born(0)], ())
+    anna, bob = families([created_incarnation(1), created_incarnation(0)], ())
     assert (bob.name, bob.owner, bob.standing) == ("photos", "bob", BucketStanding.LIVE)
     assert anna.name == conflict_name("photos", "2222")
     assert (anna.owner, anna.standing) == ("anna", BucketStanding.RENAMED)
 
 
 def test_conflict_loser_stays_renamed_when_name_is_reused():
-    first, loser = deleted(born(0), 15, VectorClock()), born(1)
-    anna, bob = families([first, loser, born(2)], ())
+    first, loser = deleted(created_incarnation(0), 15, VectorClock()), created_incarnation(1)
+    anna, bob = families([first, loser, created_incarnation(2)], ())
     assert (bob.name, bob.standing) == ("photos", BucketStanding.LIVE)
     assert anna.standing == BucketStanding.RENAMED
 
 
 def test_name_released_earlier_is_free_for_next_owner():
-    gone = deleted(born(0), 5, VectorClock())
-    anna, bob = families([gone, born(1)], ())
+    gone = deleted(created_incarnation(0), 5, VectorClock())
+    anna, bob = families([gone, created_incarnation(1)], ())
     assert (anna.name, anna.standing) == ("photos", BucketStanding.LIVE)
     assert bob.standing == BucketStanding.DELETED
 
@@ -169,6 +169,6 @@ def test_copies_change_nothing_for_the_buckets_of_another_owner(lives, showing):
 
 
 def test_deleted_bucket_with_unseen_objects_is_in_delete_conflict():
-    gone = deleted(born(0), 5, VectorClock())
+    gone = deleted(created_incarnation(0), 5, VectorClock())
     (bucket,) = families([gone], {("photos", "bob")})
     assert (bucket.name, bucket.standing) == ("photos", BucketStanding.DELETE_CONFLICT)

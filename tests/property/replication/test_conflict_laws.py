@@ -68,7 +68,7 @@ def histories(draw):
     return writes
 
 
-def heard(writes, rng):
+def joined_siblings(writes, rng):
     """Return what a node holds that heard of all writes, in any order and some twice."""
     delivered = writes + rng.choices(writes, k=2)
     rng.shuffle(delivered)
@@ -89,7 +89,7 @@ def most_tags(candidates):
 
 
 def chosen(writes, strategy, rng, resolver=most_tags):
-    state = heard(writes, rng)
+    state = joined_siblings(writes, rng)
     return decide(strategy.to_text(), state, describe, lambda *_: resolver).winner
 
 
@@ -114,7 +114,7 @@ def unseen(writes):
     ]
 
 
-def dumb_last(writes):
+def reference_last(writes):
     best = None
     for write in unseen(writes):
         if best is None or write.stamp.order_key() > best.stamp.order_key():
@@ -122,7 +122,7 @@ def dumb_last(writes):
     return best
 
 
-def dumb_first(writes):
+def reference_first(writes):
     ordered = sorted(unseen(writes), key=lambda w: w.stamp.order_key())
     objects = [w for w in ordered if not w.is_tombstone]
     return (objects or ordered)[0]
@@ -132,9 +132,9 @@ def dumb_first(writes):
 @given(histories(), st.randoms(use_true_random=False))
 def test_strategies_match_reference_implementations(writes, rng: random.Random):
     for kind, dumb in (
-        (ConflictResolution.LAST_WRITE_WINS, dumb_last),
-        (ConflictResolution.FIRST_WRITE_WINS, dumb_first),
-        (ConflictResolution.VECTOR_CLOCK_MERGE, dumb_last),
+        (ConflictResolution.LAST_WRITE_WINS, reference_last),
+        (ConflictResolution.FIRST_WRITE_WINS, reference_first),
+        (ConflictResolution.VECTOR_CLOCK_MERGE, reference_last),
     ):
         assert chosen(writes, Strategy(kind=kind), rng).stamp == dumb(writes).stamp
 
@@ -149,11 +149,11 @@ def labels_of(writes):
 @settings(max_examples=100)
 @given(histories(), st.randoms(use_true_random=False))
 def test_merged_labels_have_the_last_value_of_each_name(writes, rng: random.Random):
-    metadata, tags = merge_labels(labels_of(heard(writes, rng)))
+    metadata, tags = merge_labels(labels_of(joined_siblings(writes, rng)))
     for found, field in ((metadata, "metadata"), (tags, "tags")):
         for name in ("version", "x", "y"):
             having = [w for w in unseen(writes) if name in getattr(w.payload, field)]
-            last = dumb_last(having) if having else None
+            last = reference_last(having) if having else None
             assert found.get(name) == (None if last is None else getattr(last.payload, field)[name])
 
 
@@ -186,7 +186,7 @@ def test_convergence_check_catches_resolver_that_prefers_local_node():
 @settings(max_examples=100)
 @given(histories())
 def test_conflict_needs_two_siblings_including_a_live_one(writes):
-    state = heard(writes, random.Random(0))
+    state = joined_siblings(writes, random.Random(0))
     found = in_conflict(state)
     if len(state) > 1 and not all(s.is_tombstone for s in state):
         assert {s.stamp for s in found} == {w.stamp for w in unseen(writes)}

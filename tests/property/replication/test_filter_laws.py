@@ -35,7 +35,7 @@ filters = st.recursive(
 )
 
 
-def plainly(stored, known):
+def reference_accepts(stored, known):
     """Judge the stored form of a filter, word by word: the slow and simple second version."""
     verdicts = []
     for word, wanted in stored.items():
@@ -53,18 +53,18 @@ def plainly(stored, known):
             plain = known.content_type.split(";")[0]
             verdicts.append(any(p in ("*", plain, plain.split("/")[0] + "/*") for p in wanted))
         elif word == "and":
-            verdicts += [plainly(part, known) for part in wanted]
+            verdicts += [reference_accepts(part, known) for part in wanted]
         elif word == "or":
-            verdicts.append(any(plainly(part, known) for part in wanted))
+            verdicts.append(any(reference_accepts(part, known) for part in wanted))
         elif word == "not":
-            verdicts += [not plainly(part, known) for part in wanted]
+            verdicts += [not reference_accepts(part, known) for part in wanted]
     return all(verdicts)
 
 
 @given(filters, facts)
 def test_filter_matches_reference_implementation(wanted, known):
     """Finds: a condition forgotten, `or` taken for `and`, a bound that is off by one."""
-    assert wanted.accepts(known) == plainly(wanted.to_json(), known)
+    assert wanted.accepts(known) == reference_accepts(wanted.to_json(), known)
 
 
 @given(filters, facts)

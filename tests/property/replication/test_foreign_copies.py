@@ -46,7 +46,9 @@ def test_copy_transformed_by_earlier_rule_is_not_missing(wanted, shape, is_known
 
 
 @given(st.text(), st.text(), st.text(), st.text(), identities)
-def test_copy_is_recognized_as_ours_only_at_its_original_key(life, key, other_life, other_key, identity):
+def test_copy_is_recognized_as_ours_only_at_its_original_key(
+    life, key, other_life, other_key, identity
+):
     put = replace(identity, place=place_of(life, key))
     item = own_item(life, key, put)
     assert item is not None and (item.key, item.actor, item.seq) == (key, put.actor, put.seq)

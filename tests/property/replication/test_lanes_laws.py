@@ -25,7 +25,7 @@ batches = st.lists(st.tuples(st.integers(1, 3), st.integers(1, 50)), unique=True
 )
 
 
-def settled(batch, codes, attempts=None, reason="why"):
+def batch_outcome(batch, codes, attempts=None, reason="why"):
     results = [
         ItemResult(actor=sent.actor, seq=sent.seq, code=code, reason=reason)
         for sent, code in zip(batch, codes, strict=False)
@@ -43,7 +43,7 @@ def settled(batch, codes, attempts=None, reason="why"):
 
 @given(batches, st.lists(st.sampled_from([*CODES, None]), max_size=12))
 def test_every_event_is_delivered_retried_or_parked(batch, codes):
-    done = settled(batch, codes)
+    done = batch_outcome(batch, codes)
     positions = [
         *done.acked,
         *(plan.position for plan in done.retry),
@@ -55,7 +55,7 @@ def test_every_event_is_delivered_retried_or_parked(batch, codes):
 
 @given(batches, st.lists(st.sampled_from([*CODES, None]), min_size=12, max_size=12))
 def test_only_events_accepted_by_peer_count_as_delivered(batch, codes):
-    done = settled(batch, codes)
+    done = batch_outcome(batch, codes)
     expected = [
         s.position for s, code in zip(batch, codes, strict=False) if code in DELIVERED_CODES
     ]
@@ -64,7 +64,7 @@ def test_only_events_accepted_by_peer_count_as_delivered(batch, codes):
 
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
 def test_failing_event_is_parked_after_the_last_attempt_and_not_before(batch, attempts):
-    done = settled(batch, ["retry"] * len(batch), {sent.position: attempts for sent in batch})
+    done = batch_outcome(batch, ["retry"] * len(batch), {sent.position: attempts for sent in batch})
     is_parked = attempts + 1 >= ATTEMPTS_MAX
     assert len(done.parked if is_parked else done.retry) == len(batch)
     assert all(plan.attempts == attempts + 1 and plan.next_at > 1000.0 for plan in done.retry)
@@ -74,7 +74,7 @@ def test_failing_event_is_parked_after_the_last_attempt_and_not_before(batch, at
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
 def test_event_needing_upgrade_is_never_parked(batch, attempts):
     tried = {sent.position: attempts for sent in batch}
-    done = settled(batch, ["parked"] * len(batch), tried, reason="needs_upgrade: why")
+    done = batch_outcome(batch, ["parked"] * len(batch), tried, reason="needs_upgrade: why")
     assert len(done.retry) == len(batch)
     assert all(plan.next_at > 1000.0 for plan in done.retry)
 
@@ -82,7 +82,7 @@ def test_event_needing_upgrade_is_never_parked(batch, attempts):
 @given(batches, st.integers(0, 2 * ATTEMPTS_MAX))
 def test_partial_transfer_is_retried_without_counting_an_attempt(batch, attempts):
     tried = {sent.position: attempts for sent in batch}
-    done = settled(batch, [UNFINISHED_CODE] * len(batch), tried)
+    done = batch_outcome(batch, [UNFINISHED_CODE] * len(batch), tried)
     assert not done.parked and not done.acked
     assert {(plan.position, plan.attempts) for plan in done.retry} == set(tried.items())
 

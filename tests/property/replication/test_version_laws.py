@@ -58,7 +58,7 @@ def test_with_one_version_the_latest_is_its_winner(siblings):
     assert latest(plain) == winner(plain)
 
 
-def settle(attributes):
+def merge_attributes(attributes):
     """Return what is left of these attributes when they arrive one by one."""
     known = {}
     for attribute in attributes:
@@ -91,7 +91,7 @@ TAGS = st.builds(
 def test_attributes_converge_under_reordered_and_duplicate_delivery(attributes, rng):
     shuffled = [*attributes, *attributes]
     rng.shuffle(shuffled)
-    assert settle(attributes) == settle(shuffled)
+    assert merge_attributes(attributes) == merge_attributes(shuffled)
 
 
 @given(DATES, DATES, STAMPS, STAMPS)
@@ -100,7 +100,7 @@ def test_longer_of_two_concurrent_compliance_retentions_wins(one, other, first, 
         Attribute(RETENTION, retention_value(COMPLIANCE, date, {}), stamp)
         for date, stamp in ((one, first), (other, second))
     ]
-    assert settle(promises).lock["until"] == max(one, other)
+    assert merge_attributes(promises).lock["until"] == max(one, other)
 
 
 @given(DATES, DATES, STAMPS)
@@ -108,4 +108,4 @@ def test_compliance_retention_beats_concurrent_governance_retention(promised, we
     kept = Attribute(RETENTION, retention_value(COMPLIANCE, promised, {}), stamp)
     later = Stamp(9, 9, stamp.hlc + 1)
     weak = Attribute(RETENTION, retention_value("GOVERNANCE", weaker, {}), later)
-    assert settle([kept, weak]).lock["mode"] == COMPLIANCE
+    assert merge_attributes([kept, weak]).lock["mode"] == COMPLIANCE

@@ -6,7 +6,7 @@ PEERS = ("east-2", "east-3")
 LATER = 100.0
 
 
-def settled():
+def up_to_date_node():
     """Return the mind of a node that has heard its peers and lacks nothing."""
     found = Shortfall(0.0)
     for peer in PEERS:
@@ -30,7 +30,7 @@ def test_startup_wait_for_unresponsive_peer_is_bounded():
 
 
 def test_missing_change_counts_as_lag_only_after_grace_period():
-    mind = settled()
+    mind = up_to_date_node()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
     assert not mind.is_behind(PEERS, LATER)
     assert mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
@@ -39,20 +39,20 @@ def test_missing_change_counts_as_lag_only_after_grace_period():
 
 
 def test_briefly_trailing_a_busy_writer_is_not_lag():
-    mind = settled()
+    mind = up_to_date_node()
     for step in range(20):
         mind.record("east-2", {7: 10 + step}, {7: 9 + step}, LATER + step)
         assert not mind.is_behind(PEERS, LATER + step)
 
 
 def test_new_gap_does_not_reset_lag_timer():
-    mind = settled()
+    mind = up_to_date_node()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
     mind.record("east-3", {7: 90}, {7: 5}, LATER + MOMENT_SECONDS)
     assert mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
 
 
 def test_report_from_lagging_peer_does_not_mark_node_behind():
-    mind = settled()
+    mind = up_to_date_node()
     mind.record("east-2", {7: 2}, {7: 5, 8: 1}, LATER)
     assert not mind.is_behind(PEERS, 2 * LATER)

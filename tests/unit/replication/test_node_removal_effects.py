@@ -7,7 +7,7 @@ from replication.regions.core.outage import Outage
 GIB = 2**30
 
 
-def said(step, facts):
+def preview_lines(step, facts):
     return [(effect.tone, effect.text) for effect in effects(step, facts)]
 
 
@@ -26,7 +26,7 @@ def test_leave_preview_reports_lost_redundancy_worst_first():
         seconds=240,
         free={"b": 3 * GIB, "c": 9 * GIB},
     )
-    assert said(Step.LEAVE, facts) == [
+    assert preview_lines(Step.LEAVE, facts) == [
         ("bad", "photos refuses writes."),
         ("bad", "b has 3.0 GiB free and would get 8.0 GiB: free some space there first."),
         ("warn", "3 buckets drop from 2 copies of each object to a single copy."),
@@ -45,11 +45,11 @@ def test_removal_preview_reports_data_lost_with_the_disk():
         nodes=("c",), has_majority=True, unreadable=Load(1, 2048), only_there={"c": 120}
     )
     facts = Facts(node_id="c", copies_before=2, copies_after=2, members=4, answering=4)
-    assert [tone for tone, _ in said(Step.REMOVE, facts)] == ["info", "ok", "ok", "ok"]
+    assert [tone for tone, _ in preview_lines(Step.REMOVE, facts)] == ["info", "ok", "ok", "ok"]
     lost = Facts(
         node_id="c", copies_before=2, copies_after=2, members=3, answering=1, outage=outage
     )
-    texts = [text for tone, text in said(Step.REMOVE, lost) if tone == "bad"]
+    texts = [text for tone, text in preview_lines(Step.REMOVE, lost) if tone == "bad"]
     assert texts == [
         "120 changes exist only on this node's disk.",
         "1 body (2.0 KiB) cannot be read: no node that answers has a copy.",
@@ -59,7 +59,7 @@ def test_removal_preview_reports_data_lost_with_the_disk():
 
 def test_removal_preview_warns_of_nodes_waiting_for_its_data():
     facts = Facts(node_id="c", members=3, answering=2, awaited_by=("b",))
-    assert said(Step.REMOVE, facts)[0] == (
+    assert preview_lines(Step.REMOVE, facts)[0] == (
         "bad",
         "b can then join without it. Changes that only this node and other lost nodes had "
         "are gone for good.",
@@ -67,4 +67,4 @@ def test_removal_preview_warns_of_nodes_waiting_for_its_data():
 
 
 def test_leave_preview_flags_last_node():
-    assert said(Step.LEAVE, Facts(node_id="a", members=0))[0][0] == "bad"
+    assert preview_lines(Step.LEAVE, Facts(node_id="a", members=0))[0][0] == "bad"

@@ -23,14 +23,14 @@ THREE = [Answer(name=f"node-{i}", served=NEW) for i in (1, 2, 3)]
 RESTS = Leg(state=LegState.WAITING, reason="No route.", next_attempt_ms=NOW_MS + 65_000)
 
 
-def say(members=THREE, west=None, leg=None, problem=""):
+def verdict_text(members=THREE, west=None, leg=None, problem=""):
     regions = [Answer(name="eu-west-1", served=west, problem=problem)]
     legs = {} if leg is None else {"eu-west-1": leg}
     return verdict(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
 
 
 def test_verdict_names_pending_change_and_its_reason():
-    assert say(west=OLD, leg=RESTS) == (
+    assert verdict_text(west=OLD, leg=RESTS) == (
         "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest version has "
         "waited for 12 s: the link is not retried until 10:31:05 UTC (No route)."
     )
@@ -62,12 +62,12 @@ def test_verdict_names_pending_change_and_its_reason():
     ],
 )
 def test_verdict_describes_state_of_each_region(west, leg, said):
-    assert say(west=west, leg=leg).endswith(said)
+    assert verdict_text(west=west, leg=leg).endswith(said)
 
 
 def test_verdict_uses_delivery_state_for_unresponsive_region():
     delivered = Leg(state=LegState.DELIVERED)
-    assert say(problem="silent", leg=delivered).endswith(
+    assert verdict_text(problem="silent", leg=delivered).endswith(
         "eu-west-1 does not answer; the newest version was delivered there."
     )
     stranger = Answer(name="minio", problem="of another make", can_answer=False)
@@ -87,9 +87,12 @@ def test_verdict_names_lagging_and_unresponsive_members():
 def test_verdict_reports_deleted_or_missing_key():
     gone = served(4, ServedKind.DELETE_MARKER)
     members = [Answer(name="node-1", served=gone)]
-    assert say(members, west=gone) == "Deleted on 1 of 1 node. It is deleted in eu-west-1 too."
+    assert (
+        verdict_text(members, west=gone)
+        == "Deleted on 1 of 1 node. It is deleted in eu-west-1 too."
+    )
     nothing = [Answer(name="node-1")]
-    assert say(nothing) == "No node of this region has it. eu-west-1 does not have it."
+    assert verdict_text(nothing) == "No node of this region has it. eu-west-1 does not have it."
 
 
 def rule(name, **more):
