@@ -1,4 +1,4 @@
-"""An operator sees what fires, edits a rule with its preview, and says who is told."""
+"""An operator sees firing alerts, edits a rule with its preview, and chooses recipients."""
 
 import pytest
 

@@ -80,7 +80,7 @@ SHOTS = os.environ.get("SCREENSHOTS_DIR", "")
 
 
 def shoot(page, name):
-    """Keep a picture for a person to look at, when one asked for it."""
+    """Save a screenshot for review, if screenshots were requested."""
     if SHOTS:
         Path(SHOTS).mkdir(parents=True, exist_ok=True)
         page.screenshot(path=f"{SHOTS}/{name}.png", full_page=True)

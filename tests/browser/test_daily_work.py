@@ -281,7 +281,7 @@ def test_colleague_needs_a_second_factor_on_every_node(me, visit, world):
     vera.sees("Your role is viewer", "forbidden")
 
 
-def join_by_the_screen(me, visit, world):
+def join_through_admin(me, visit, world):
     """Let a node with an empty disk join, log in there, and stop it."""
     me.open("Nodes", "Add a node", "Save")
     me.sees("Copy it now", "join")
@@ -303,14 +303,14 @@ def join_by_the_screen(me, visit, world):
 
 
 def test_node_is_added(me, visit, world):
-    join_by_the_screen(me, visit, world)
+    join_through_admin(me, visit, world)
 
 
 def test_node_disk_is_replaced(me, visit, world):
     me.sees("newcomer has not answered")
     me.open("Nodes", "Replace a disk, back up, upgrade")
     me.sees("Give it an empty data directory", "maintenance")
-    join_by_the_screen(me, visit, world)
+    join_through_admin(me, visit, world)
 
 
 def test_permanently_lost_node_is_removed(me):

@@ -85,7 +85,7 @@ def read(client, key):
         return None
 
 
-def steer(world, node, action):
+def pause_or_resume(world, node, action):
     """Pause or resume everything that a node sends to other regions."""
     for lane in world.api(node, "GET", "/api/lanes/?destination_kind=region")["results"]:
         world.api(node, "POST", f"/api/lanes/{lane['id']}/{action}/")
@@ -129,11 +129,11 @@ def test_first_day_walkthrough_with_two_regions(world, admin):
             SECONDS,
             "the lanes are there",
         )
-        steer(world, node, "pause")
+        pause_or_resume(world, node, "pause")
     s3.put_object(Bucket="photos", Key="important/report.txt", Body=b"figures of the east\n")
     there.put_object(Bucket="photos", Key="important/report.txt", Body=b"figures of the west\n")
     for node in world.nodes:
-        steer(world, node, "resume")
+        pause_or_resume(world, node, "resume")
     wait_until(
         lambda: world.api(here, "GET", "/api/conflicts/?is_standing=true")["results"],
         SECONDS,

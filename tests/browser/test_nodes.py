@@ -17,7 +17,7 @@ GIB = 2**30
 
 @pytest.fixture
 def fleet(busy_node, monkeypatch):
-    """Three nodes of which one is silent, one has a full disk, and a fourth that waits."""
+    """Three nodes, one unreachable and one with a full disk, and a pending fourth."""
     monkeypatch.setattr(tokens, "broadcast", lambda _: None)
     now = clock.utcnow()
     Node.objects.filter(node_id="node-2").update(

@@ -1,4 +1,4 @@
-"""Thinking parts of a region away."""
+"""The outage simulator."""
 
 import pytest
 

@@ -165,7 +165,7 @@ def test_running_job_is_paused_and_cancelled(work, open_page):
 
 @pytest.fixture
 def world(busy_node):
-    """Four regions that write to each other; each tells of its links."""
+    """Four regions that replicate to each other; each reports its links."""
     process_state.reset()
     for name, label in (("ap-south-1", "Mumbai"), ("b2-archive", "Backblaze B2")):
         region_writes.save_region(

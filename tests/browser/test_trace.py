@@ -1,4 +1,4 @@
-"""An operator finds out why an object is not somewhere, and does something about it."""
+"""An operator finds out why an object was not replicated, and repairs it."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A backup gives back the node that it was made of, whole or not at all."""
+"""A backup restores its node completely or not at all."""
 
 import io
 import json

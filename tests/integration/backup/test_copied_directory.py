@@ -1,4 +1,4 @@
-"""A copy of a data directory is noticed, and nothing else is taken for one."""
+"""A copied data directory is detected, without false positives."""
 
 import os
 import shutil

@@ -27,7 +27,7 @@ PASSWORD = "open sesame 42"
 
 @pytest.fixture(autouse=True)
 def _nobody_drains(monkeypatch):
-    """There is no worker to ring for, and the bell's thread would keep a connection."""
+    """There is no worker to wake, and the waking thread would hold a connection."""
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
 
 
@@ -47,7 +47,7 @@ def operator(node):
 
 @pytest.fixture
 def api(operator):
-    """A program that acts for the operator."""
+    """A REST client authenticated as the operator."""
     _, token = people.make_token(operator)
     return Client(headers={"Authorization": f"Token {token}"})
 

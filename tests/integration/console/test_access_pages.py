@@ -1,4 +1,4 @@
-"""Users and their access keys: made, replaced with an overlap, and ended."""
+"""Users and their access keys: creation, rotation with an overlap, and revocation."""
 
 from datetime import timedelta
 
@@ -14,7 +14,7 @@ HOUR = timedelta(hours=1)
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_remembered():
+def _clear_caches():
     forget()
     yield
     forget()

@@ -1,4 +1,4 @@
-"""What an operator does in the admin, and what the services make of it."""
+"""Changes made in the admin, and their effects in the services."""
 
 import html
 

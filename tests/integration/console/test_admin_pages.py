@@ -1,4 +1,4 @@
-"""Admin pages with nothing to show and with much, for those who may and those who may not."""
+"""Admin pages when empty and when full, with and without permission."""
 
 import re
 from urllib.parse import quote

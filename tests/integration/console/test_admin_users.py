@@ -16,7 +16,7 @@ LIST = "admin:s3_s3user_changelist"
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_remembered():
+def _clear_caches():
     forget()
     yield
     forget()

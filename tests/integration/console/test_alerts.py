@@ -1,4 +1,4 @@
-"""Alerts from a value to a message: who hears, once, and what an operator does about it."""
+"""Alerts from measurement to notification: recipients, deduplication and operator actions."""
 
 import json
 import threading
@@ -27,7 +27,7 @@ SECRET = "a secret that both know"
 
 
 class Receiver(BaseHTTPRequestHandler):
-    """Takes what is posted, or answers with the status that the server has."""
+    """Records posted messages, or responds with the server's configured status."""
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
@@ -56,7 +56,7 @@ def receiver(settings):
 
 @pytest.fixture
 def later(node, monkeypatch):
-    """Let time pass for alerts, with a look every now and then and a disk that a test fills."""
+    """Advance time, evaluating alerts periodically, with a given disk usage."""
     now, values = [clock.now()], {}
     monkeypatch.setattr(clock, "now", lambda: now[0])
     monkeypatch.setattr(measuring, "take", lambda: dict(values))
@@ -72,7 +72,7 @@ def later(node, monkeypatch):
     return go_on
 
 
-def told(receiver):
+def received_notifications(receiver):
     return [json.loads(body)["kind"] for _, body in receiver.taken]
 
 
@@ -80,9 +80,9 @@ def test_full_disk_alert_fires_once_repeats_and_resolves(later, receiver):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     later(60, disk=60.0)
     later(270, disk=93.0)
-    assert told(receiver) == []
+    assert received_notifications(receiver) == []
     later(60)
-    assert told(receiver) == ["fires"]
+    assert received_notifications(receiver) == ["fires"]
     headers, body = receiver.taken[0]
     proof = signature(SECRET, headers["X-Rs3gw-Webhook-Time"], body)
     assert headers["X-Rs3gw-Webhook-Signature"] == proof
@@ -91,11 +91,11 @@ def test_full_disk_alert_fires_once_repeats_and_resolves(later, receiver):
     assert message["alert"]["rule"] == "Rs3gwDiskFull"
     # What a restart forgets is in no row, and nothing is said again.
     later(3600, disk=87.0, every=150)
-    assert told(receiver) == ["fires"]
+    assert received_notifications(receiver) == ["fires"]
     later(4 * 3600, every=150)
-    assert told(receiver) == ["fires", "still_fires"]
+    assert received_notifications(receiver) == ["fires", "still_fires"]
     later(120, disk=70.0)
-    assert told(receiver) == ["fires", "still_fires", "resolved"]
+    assert received_notifications(receiver) == ["fires", "still_fires", "resolved"]
     assert AlertStanding.objects.get().ended_at
     # Three values, and a row for each time that one of them held.
     assert Reading.objects.count() == 4
@@ -124,10 +124,10 @@ def test_muted_alert_notifies_only_after_mute_expires(later, receiver):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     services.mute("Rs3gwDiskFull", seconds=3600, author="olga")
     later(1800, disk=95.0, every=150)
-    assert told(receiver) == []
+    assert received_notifications(receiver) == []
     assert [alert.text for alert in selectors.firing()] == ["The disk of node-1 is 95 % full"]
     later(1950, every=150)
-    assert told(receiver) == ["fires"]
+    assert received_notifications(receiver) == ["fires"]
 
 
 def test_node_alert_ends_when_its_rule_becomes_region_wide(later):
@@ -243,7 +243,7 @@ def test_alerts_are_managed_by_rest_and_by_command(api, receiver):
     assert made["secret"] and made["place"].startswith("http://127.0.0.1:")
     assert call("PUT", "alert-channels/ops/", kind="webhook").json()["secret"] == ""
     assert call("POST", "alert-channels/ops/test/").status_code == 204
-    assert told(receiver) == ["test"]
+    assert received_notifications(receiver) == ["test"]
     assert "T0KEN" not in call("GET", "alert-channels/").content.decode()
     out = StringIO()
     call_command("alerts", "--unmute", "Late", "--json", stdout=out)

@@ -26,7 +26,7 @@ READS = ["regions", "rules", "lanes", "deliveries", "events", "buckets", "access
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_throttled():
+def _reset_throttling():
     cache.clear()
     yield
     cache.clear()

@@ -13,7 +13,7 @@ POLICY = '{ "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_remembered():
+def _clear_caches():
     forget()
     yield
     forget()

@@ -1,4 +1,4 @@
-"""The audit log: what is written into it, and that nobody can change it unseen."""
+"""The audit log: its entries, and the detection of tampering."""
 
 import json
 from datetime import timedelta
@@ -18,7 +18,7 @@ from tests.integration.console.conftest import PASSWORD
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_throttled():
+def _reset_throttling():
     cache.clear()
     yield
     cache.clear()
@@ -53,15 +53,15 @@ def test_changes_logins_and_refusals_are_audited(api, node):
     assert api.get("/api/audit/check/").json() == {"entries": 4, "broken_at": None}
 
 
-def cut_off_from(number):
-    """Take the newest entries away, and what points to them."""
+def delete_entries_from(number):
+    """Delete the newest entries and the references to them."""
     AuditEntry.objects.filter(number__gt=number - 1).delete()
     code = AuditEntry.objects.get(number=number - 1).code
     AuditChain.objects.update(count=number - 1, code=code)
 
 
-def cut_off_until(number):
-    """Take the oldest entries away as if they were too old."""
+def delete_entries_until(number):
+    """Delete the oldest entries as if they had expired."""
     code = AuditEntry.objects.get(number=number).code
     AuditEntry.objects.filter(number__lte=number).delete()
     AuditChain.objects.update(trimmed_count=number, trimmed_code=code)
@@ -74,9 +74,9 @@ def cut_off_until(number):
         lambda: AuditEntry.objects.filter(number=2).delete(),
         lambda: AuditEntry.objects.filter(number=3).delete(),
         lambda: AuditChain.objects.update(count=4),
-        lambda: cut_off_from(2),
-        lambda: cut_off_until(1),
-        lambda: (cut_off_from(2), do()),
+        lambda: delete_entries_from(2),
+        lambda: delete_entries_until(1),
+        lambda: (delete_entries_from(2), do()),
     ],
 )
 def test_tampering_with_audit_log_is_detected(node, harm):

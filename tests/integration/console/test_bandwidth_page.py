@@ -1,4 +1,4 @@
-"""Bandwidth limits, as an operator meets them: the page, REST, rules and metrics."""
+"""Bandwidth limits in the admin, REST, rules and metrics."""
 
 import pytest
 from django.urls import reverse

@@ -1,4 +1,4 @@
-"""Pages of buckets and objects: what they show, who may see and change it, and what they cost."""
+"""Pages of buckets and objects: content, permissions and query counts."""
 
 import html
 from urllib.parse import quote

@@ -1,4 +1,4 @@
-"""What commands tell people, they tell programs too."""
+"""Commands that print a report also offer it as JSON."""
 
 import argparse
 import json

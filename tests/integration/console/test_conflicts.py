@@ -1,4 +1,4 @@
-"""Conflicts in the admin and by REST: looked at, compared and settled."""
+"""Conflicts are listed, compared and resolved in the admin and by REST."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What does not arrive, put together by cause: shown, tried again and given up, also by REST."""
+"""Failed deliveries, grouped by cause: shown, retried and skipped, also by REST."""
 
 import json
 

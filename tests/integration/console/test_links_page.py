@@ -1,4 +1,4 @@
-"""Peer links and backpressure, as an operator meets them: pages, REST and metrics."""
+"""Peer links and backpressure in the admin, REST and metrics."""
 
 import pytest
 from django.urls import reverse
@@ -13,7 +13,7 @@ KEY = links.of_member("node-2", LinkTraffic.DATA)
 
 @pytest.fixture
 def refused(node):
-    """Create link whose destination does not know this node."""
+    """A link whose destination does not know this node."""
     Lane.objects.create(destination_kind="member", destination="node-2")
     links.ensure_rows()
     links.record(KEY, Outcome.CONFIG_ERROR, "node-2 answered 401")

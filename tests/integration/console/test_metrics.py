@@ -1,4 +1,4 @@
-"""The metrics page and the health answers."""
+"""The metrics page and the health checks."""
 
 import base64
 from dataclasses import replace

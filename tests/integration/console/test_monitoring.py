@@ -1,4 +1,4 @@
-"""Alerts and dashboards ask for metrics that there are, and say what to do."""
+"""Alerts and dashboards use only exported metrics, and every alert has a runbook."""
 
 import re
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""Pages about this node and what would be without it: settings, and the outage simulator."""
+"""The settings page and the outage simulator."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""The page of nodes, the steps of a node's life, the left column and the search."""
+"""The nodes page, node lifecycle steps, the sidebar and the search."""
 
 import json
 from datetime import timedelta

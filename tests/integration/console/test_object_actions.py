@@ -33,7 +33,7 @@ def start(api, what, **order):
 
 
 def finish():
-    """Work one key a turn, as a job does that is interrupted again and again."""
+    """Run the job one key per turn, as if it were interrupted repeatedly."""
     job = CopyJob.objects.get(state="running")
     for _ in range(10):
         turns.work_on(job, seconds_max=0)

@@ -1,4 +1,4 @@
-"""The overview, running work and the last hour: what they say, who may act, and what that costs."""
+"""The overview, running jobs and the last hour: content, permissions and query counts."""
 
 import re
 from dataclasses import replace
@@ -49,7 +49,7 @@ BACK = {"HTTP_REFERER": "http://testserver/admin/?links=all"}
 
 @pytest.fixture
 def region(node):
-    """A region that may be asked and does not answer: nobody listens there."""
+    """An unreachable region: nothing listens at its endpoint."""
     return region_writes.save_region(
         name="eu-west-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40, author="olga"
     )
@@ -271,7 +271,7 @@ def test_link_report_to_region_includes_only_its_links(console, region, bucket):
     assert topology.links_answer("ap-south-1")["links"] == []
 
 
-def test_probe_object_is_written_to_bucket_with_rule(console, bucket, region):
+def test_sample_object_is_written_to_bucket_with_rule(console, bucket, region):
     url = reverse("admin:test-object")
     assert "Write a test object" in live(console)["steps"]
     bucket_writes.create_bucket(name="backups", owner="root")

@@ -1,4 +1,4 @@
-"""A pause says who, why and until when; what waits is one number everywhere."""
+"""A pause has an author, a reason and an expiry; the backlog is the same number everywhere."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""People: what their role lets them do, how they log in, and the tokens of their programs."""
+"""People: roles, logins and API tokens."""
 
 import base64
 import json
@@ -25,7 +25,7 @@ SECRET = "JBSWY3DPEHPK3PXP"
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_throttled():
+def _reset_throttling():
     cache.clear()
     yield
     cache.clear()
@@ -134,22 +134,22 @@ def test_password_guessing_causes_temporary_lockout(operator):
 
     assert answer.status_code == 200
     assert b"Too many failed login attempts" in answer.content
-    assert asked_by_program(PASSWORD).status_code == 401
+    assert basic_auth_request(PASSWORD).status_code == 401
 
 
 def test_lockout_counts_failed_api_logins_but_not_successful_ones(operator):
-    seen = [asked_by_program(PASSWORD).status_code for _ in range(12)]
+    seen = [basic_auth_request(PASSWORD).status_code for _ in range(12)]
     assert seen == [200] * 12
-    seen = [asked_by_program("wrong").status_code for _ in range(6)]
+    seen = [basic_auth_request("wrong").status_code for _ in range(6)]
     assert seen == [401] * 6
     # Who guesses locks nobody out who was right a moment ago.
-    assert asked_by_program(PASSWORD).status_code == 200
+    assert basic_auth_request(PASSWORD).status_code == 200
     operator.set_password("another one 43")
     operator.save()
-    assert asked_by_program(PASSWORD).status_code == 401
+    assert basic_auth_request(PASSWORD).status_code == 401
 
 
-def asked_by_program(password):
+def basic_auth_request(password):
     basic = base64.b64encode(f"olga:{password}".encode()).decode()
     return Client(headers={"Authorization": f"Basic {basic}"}).get("/api/rules/")
 

@@ -1,4 +1,4 @@
-"""Questions before something happens, as programs and operators ask them."""
+"""Rule previews and outage simulations, by REST, command and admin."""
 
 import json
 from datetime import timedelta
@@ -28,7 +28,7 @@ def ask(console, path, data):
 
 @pytest.fixture
 def region(node):
-    """A region that is asked for its free space and does not answer: nobody listens there."""
+    """An unreachable region: requests for its free space fail."""
     return region_writes.save_region(
         name="eu-west-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40, author="olga"
     )
@@ -120,8 +120,8 @@ def edges_back(*, changes_bodies=False):
 
 
 @pytest.fixture
-def other_region_tells(monkeypatch):
-    """Let the other region answer what it is given here."""
+def stub_region_response(monkeypatch):
+    """Stub the other region's response."""
 
     def tell(rules):
         peers_answer(monkeypatch, RULES.path, lambda _: rules)

@@ -1,4 +1,4 @@
-"""Ways to more than one may have in the admin and the API, each of them shut."""
+"""The admin and the API prevent privilege escalation."""
 
 import json
 
@@ -22,7 +22,7 @@ ABROAD = "https://evil.example/"
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_throttled():
+def _reset_throttling():
     cache.clear()
     yield
     cache.clear()
@@ -50,7 +50,7 @@ def test_users_cannot_change_their_own_role(operator, role):
 
 
 def routes(patterns, prefix=""):
-    """Return the addresses that hold no name of anything."""
+    """Return the URLs that have no parameters."""
     for pattern in patterns:
         route = prefix + str(pattern.pattern).removeprefix("^")
         if hasattr(pattern, "url_patterns"):

@@ -1,4 +1,4 @@
-"""How much buckets and accounts may hold: set by REST, felt by S3 clients."""
+"""Quotas of buckets and accounts: set by REST, enforced on S3 clients."""
 
 import io
 import json

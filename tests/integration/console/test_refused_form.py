@@ -1,4 +1,4 @@
-"""Forms whose sender is in doubt are refused, and people read why."""
+"""Forms that fail the CSRF check are refused with an explanation."""
 
 import pytest
 from django.test import Client

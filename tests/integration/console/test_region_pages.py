@@ -25,7 +25,7 @@ FORM = {
 
 @pytest.fixture
 def found(monkeypatch):
-    """What the endpoint does, and by which credentials it was asked."""
+    """The endpoint's stubbed behaviour, and the credentials that were used."""
     asked = []
     outcome = Check(
         name="versioning",

@@ -1,4 +1,4 @@
-"""What the command line asks of nodes elsewhere is what the REST API says that it takes."""
+"""Remote commands use only fields that the REST API's schema declares."""
 
 import pytest
 from drf_spectacular.generators import SchemaGenerator

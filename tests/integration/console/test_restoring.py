@@ -1,4 +1,4 @@
-"""A job brings back what was deleted, or a bucket as it was at some moment."""
+"""A job restores deleted objects, or a bucket to a point in time."""
 
 import json
 from datetime import timedelta

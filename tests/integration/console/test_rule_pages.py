@@ -1,4 +1,4 @@
-"""Rules as operators write them: in words, tried, compared with another's edit, and taken back."""
+"""The rule editor: filters as text, previews, concurrent edits and reverts."""
 
 import json
 import shlex

@@ -27,20 +27,20 @@ def local_parser(name):
     return load_command_class(get_commands()[name], name).create_parser("rs3gw", name)
 
 
-def local_words(parser):
+def local_options(parser):
     """Return the steps and options of a management command."""
     words = set()
     for action in parser._actions:
         words |= set(action.option_strings or action.choices or ())
         if isinstance(action, argparse._SubParsersAction):
-            words = words.union(*map(local_words, action.choices.values()))
+            words = words.union(*map(local_options, action.choices.values()))
     return words
 
 
-def remote_words(command):
+def remote_options(command):
     steps = getattr(command, "commands", {})
     options = {word for param in command.params for word in param.opts if word.startswith("-")}
-    return options.union(steps, *map(remote_words, steps.values()))
+    return options.union(steps, *map(remote_options, steps.values()))
 
 
 def test_commands_both_local_and_remote_are_declared():
@@ -49,8 +49,8 @@ def test_commands_both_local_and_remote_are_declared():
 
 @pytest.mark.parametrize("name", sorted(ALSO_LOCAL))
 def test_local_and_remote_commands_have_same_subcommands_and_options(name):
-    local = local_words(local_parser(name)) - local_words(BaseCommand().create_parser("", ""))
-    elsewhere = remote_words(remote.commands[name]) - (OPTIONS - {"--json"})
+    local = local_options(local_parser(name)) - local_options(BaseCommand().create_parser("", ""))
+    elsewhere = remote_options(remote.commands[name]) - (OPTIONS - {"--json"})
     # `jobs --pause NAME` is `jobs pause NAME` in both places.
     assert {word.lstrip("-") for word in local} == {word.lstrip("-") for word in elsewhere}
 

@@ -1,4 +1,4 @@
-"""The nodes of a region share their people, and nobody loses a login by it."""
+"""People are replicated among the nodes of a region without losing a login."""
 
 import itertools
 
@@ -23,7 +23,7 @@ TABLES = (User, User.groups.through, Person, Authenticator, ApiToken, Register, 
 
 @pytest.fixture
 def at(node, settings, monkeypatch):
-    """Go to a node: its people are in the tables then, and it hears what the others wrote."""
+    """Switch to a node: load its people, and apply the other nodes' writes."""
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SECRET = True, "s" * 32
     monkeypatch.setattr(cluster, "quorum_size", lambda: 3)
     monkeypatch.setattr(cluster, "closed_because", str)

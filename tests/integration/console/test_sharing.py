@@ -1,4 +1,4 @@
-"""An operator chooses what two regions share, and sees what becomes of it."""
+"""An operator selects the configuration that two regions share, and sees the result."""
 
 import pytest
 from django.urls import reverse
@@ -14,7 +14,7 @@ SHARES = "/api/regions/eu-west-1/shares/"
 
 @pytest.fixture
 def asked(region, monkeypatch):
-    """What the other region was told; it wants the same."""
+    """The requests sent to the other region, which agrees to them."""
     told = []
 
     def ask(request):

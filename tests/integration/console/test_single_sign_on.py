@@ -36,8 +36,8 @@ def signed_on(node, issuer, settings):
     )
 
 
-def come_in(subject):
-    """Log in as a browser does: to the provider, and back with its word."""
+def log_in_via_provider(subject):
+    """Log in as a browser does: to the provider, and back to the callback."""
     browser = Client()
     page = browser.get("/admin/login/").content.decode()
     start = re.search(r'action="([^"]+)" class="sign-on"', page).group(1)
@@ -48,7 +48,7 @@ def come_in(subject):
 
 
 def test_known_group_logs_in_with_its_role(signed_on):
-    browser, _ = come_in("1")
+    browser, _ = log_in_via_provider("1")
 
     assert browser.get("/admin/").status_code == 200
     ada = User.objects.get(username="ada")
@@ -56,12 +56,12 @@ def test_known_group_logs_in_with_its_role(signed_on):
     assert not ada.has_usable_password()
 
     ada.groups.clear()
-    come_in("1")
+    log_in_via_provider("1")
     assert role_of(ada) == Role.OPERATOR
 
 
 def test_unknown_group_is_denied_login(signed_on):
-    browser, answer = come_in("2")
+    browser, answer = log_in_via_provider("2")
 
     assert "none of your groups has a role on this node" in answer.content.decode()
     assert browser.get("/admin/").status_code == 302

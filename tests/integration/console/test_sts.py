@@ -67,7 +67,7 @@ def using(answer, service="s3", **changes):
     return client_with(*(given[name] for name in names), service=service)
 
 
-def reading(s3):
+def read_outcome(s3):
     return outcome(s3.get_object, Bucket="photos", Key="cat")
 
 
@@ -131,12 +131,12 @@ def test_get_caller_identity_returns_user_or_assumed_role(sts):
 
 def test_session_expires_and_leaves_the_list(sts, monkeypatch):
     answer = sts.assume_role(**ROLE, DurationSeconds=900)
-    assert reading(using(answer)) == "ok"
+    assert read_outcome(using(answer)) == "ok"
     later = clock.now_ms() + 900_000
     monkeypatch.setattr(clock, "now_ms", lambda: later)
     monkeypatch.setattr(clock, "utcnow", lambda: clock.from_ms(later))
 
-    assert reading(using(answer)) == "ExpiredToken"
+    assert read_outcome(using(answer)) == "ExpiredToken"
     assert outcome(using(answer, "sts").assume_role, **ROLE) == "ExpiredToken"
     sts.assume_role(**ROLE)
     assert S3Session.objects.count() == 1
@@ -146,22 +146,22 @@ def test_session_expires_and_leaves_the_list(sts, monkeypatch):
 def test_disabling_revokes_sessions_permanently(sts, api, path):
     s3 = using(sts.assume_role(**ROLE))
     send(api, "patch", "/api/s3-users/root", {"display_name": "Renamed"})
-    assert reading(s3) == "ok"
+    assert read_outcome(s3) == "ok"
 
     for is_enabled in (False, True):
         send(api, "patch", f"/api/{path}", {"is_enabled": is_enabled})
-        assert reading(s3) == "AccessDenied"
-    assert reading(using(sts.assume_role(**ROLE))) == "ok"
+        assert read_outcome(s3) == "AccessDenied"
+    assert read_outcome(using(sts.assume_role(**ROLE))) == "ok"
 
 
 def test_session_ends_with_its_key(sts, key):
     s3 = using(sts.assume_role(**ROLE))
     access_keys.end_access_key(key, clock.utcnow())
-    assert reading(s3) == "AccessDenied"
+    assert read_outcome(s3) == "AccessDenied"
     access_keys.delete_access_key(key)
-    assert reading(s3) == "AccessDenied"
+    assert read_outcome(s3) == "AccessDenied"
     create_key()
-    assert reading(s3) == "AccessDenied"
+    assert read_outcome(s3) == "AccessDenied"
 
 
 def test_administrator_lists_and_ends_sessions(sts, api, console):
@@ -171,7 +171,7 @@ def test_administrator_lists_and_ends_sessions(sts, api, console):
     assert [row.content["seed"] for row in S3Session.objects.all()] == ["", ""]
 
     console.post(page, {"access_key_id": key_id})
-    assert [reading(using(each)) for each in answers] == ["AccessDenied", "ok"]
+    assert [read_outcome(using(each)) for each in answers] == ["AccessDenied", "ok"]
     assert key_id in str(AuditEntry.objects.first())
     listed = api.get("/api/s3-sessions/?find=sho").json()["sessions"]
     assert [row["is_ended"] for row in listed] == [False, True]
@@ -179,8 +179,8 @@ def test_administrator_lists_and_ends_sessions(sts, api, console):
     for wrong in ({}, {"user": "nobody"}, {"access_key_id": "SHOP"}):
         assert send(api, "post", "/api/s3-sessions/end", wrong).status_code in (400, 404)
     send(api, "post", "/api/s3-sessions/end", {"user": "shop"})
-    assert reading(using(answers[1])) == "AccessDenied"
-    assert reading(using(sts.assume_role(**ROLE))) == "ok"
+    assert read_outcome(using(answers[1])) == "AccessDenied"
+    assert read_outcome(using(sts.assume_role(**ROLE))) == "ok"
 
 
 def test_operator_cannot_end_sessions(client):
@@ -195,12 +195,12 @@ def test_operator_cannot_end_sessions(client):
 def test_credentials_work_only_as_a_set_and_in_their_region(sts, settings):
     answer, other = sts.assume_role(**ROLE), sts.assume_role(**ROLE)["Credentials"]
 
-    assert reading(using(answer, SessionToken=None)) == "InvalidAccessKeyId"
-    assert reading(using(answer, SessionToken="damaged")) == "InvalidToken"
-    assert reading(using(answer, SessionToken=other["SessionToken"])) == "InvalidToken"
-    assert reading(using(answer, SecretAccessKey=SECRET)) == "SignatureDoesNotMatch"
+    assert read_outcome(using(answer, SessionToken=None)) == "InvalidAccessKeyId"
+    assert read_outcome(using(answer, SessionToken="damaged")) == "InvalidToken"
+    assert read_outcome(using(answer, SessionToken=other["SessionToken"])) == "InvalidToken"
+    assert read_outcome(using(answer, SecretAccessKey=SECRET)) == "SignatureDoesNotMatch"
     settings.RS3GW_REGION = "eu-west-1"
-    assert reading(using(answer)) == "InvalidToken"
+    assert read_outcome(using(answer)) == "InvalidToken"
     assert outcome(using(answer, "sts").get_caller_identity) == "InvalidClientTokenId"
 
 
@@ -331,12 +331,12 @@ def test_token_with_many_groups_keeps_those_named_in_policies(issuer, exchange, 
     assert allowed(before) == {"read"}
 
     policies.put_policy("team", for_group("Allow", "s3:PutObject", "writ*"))
-    assert reading(before) == "ok"
+    assert read_outcome(before) == "ok"
     assert allowed(using(exchange(token))) == BOTH
 
     denial = for_group("Deny", "s3:GetObject", "interns", Principal="*")
     handlers.of("policy").write(bucket, denial.replace("jwt", "\\u006awt"), author="")
-    assert reading(before) == "ExpiredToken"
+    assert read_outcome(before) == "ExpiredToken"
     assert allowed(using(exchange(token))) == {"write"}
 
 
@@ -350,7 +350,7 @@ def test_groups_omitted_from_session_grant_no_access(issuer, exchange, sts):
     narrow = {**ROLE, "Policy": for_group("Allow", "s3:*", MANY[99], "StringNotEquals")}
     assert outcome(using(exchange(token), "sts").assume_role, **narrow) == "PackedPolicyTooLarge"
     direct = sts.assume_role_with_web_identity(**narrow, WebIdentityToken=token)
-    assert reading(using(direct)) == "AccessDenied"
+    assert read_outcome(using(direct)) == "AccessDenied"
 
     policies.put_policy("home", for_group("Deny", "s3:*", "${s3:prefix}"))
     assert outcome(exchange, token=token) == "PackedPolicyTooLarge"
@@ -394,10 +394,10 @@ def test_new_signing_keys_are_fetched_and_cached_ones_survive_outage(issuer, exc
 def test_web_identity_sessions_can_be_revoked(issuer, exchange, settings):
     first, second = (using(exchange(issuer.token(sub=subject))) for subject in "12")
     sessions.end(user="oidc:1")
-    assert (reading(first), reading(second)) == ("AccessDenied", "ok")
+    assert (read_outcome(first), read_outcome(second)) == ("AccessDenied", "ok")
 
     settings.RS3GW_STS_ACCOUNT = ""
-    assert reading(second) == "AccessDenied"
+    assert read_outcome(second) == "AccessDenied"
     assert outcome(exchange, token=issuer.token()) == "InvalidIdentityToken"
 
 
@@ -407,7 +407,7 @@ def test_new_cluster_secret_ends_only_web_sessions(sts, issuer, exchange, settin
     monkeypatch.setattr(conf.keys, "signing", lambda: current[0])
     monkeypatch.setattr(conf.keys, "accepted", lambda: current)
     of_key, of_web = using(sts.assume_role(**ROLE)), using(exchange(issuer.token()))
-    assert reading(of_web) == "ok"
+    assert read_outcome(of_web) == "ok"
     current[0] = "n" * 40
 
-    assert (reading(of_key), reading(of_web)) == ("ok", "InvalidToken")
+    assert (read_outcome(of_key), read_outcome(of_web)) == ("ok", "InvalidToken")

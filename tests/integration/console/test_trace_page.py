@@ -1,4 +1,4 @@
-"""The pages that say where a key is and what does not arrive: content, permissions, cost."""
+"""The pages that trace a key and list failed deliveries: content, permissions, query counts."""
 
 import pytest
 from django.contrib.auth import get_user_model

@@ -202,7 +202,7 @@ def test_configuration_error_reports_line_and_column(node, text, start):
     assert refused.value.message.startswith(start)
 
 
-def test_configuration_accepts_encodings_that_editors_save(node, tmp_path, capsys):
+def test_configuration_accepts_utf16_and_refuses_cp1252(node, tmp_path, capsys):
     file = tmp_path / "region.yaml"
     text = "users:\r\n  bob: {display_name: Björn}\r\n"
     file.write_bytes(text.encode("utf-16"))

@@ -1,4 +1,4 @@
-"""A field that the API does not know is refused by name; what it answered can be sent back."""
+"""The API refuses unknown fields by name, and accepts its own responses as requests."""
 
 import json
 import re

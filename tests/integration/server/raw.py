@@ -1,4 +1,4 @@
-"""A client that sends bytes and reads answers, and a server of its own for each test."""
+"""A raw HTTP client, and a separate server for each test."""
 
 import contextlib
 import queue
@@ -23,7 +23,7 @@ def wait_until(condition, what, seconds=PATIENCE_SECONDS):
 
 @dataclass
 class Answer:
-    """One answer as it was received."""
+    """One response as it was received."""
 
     status: int
     headers: dict[str, str]
@@ -53,7 +53,7 @@ class Client:
             self.socket.sendall(piece)
 
     def ask(self, *pieces, method=b"GET"):
-        """Send a request and return its answer."""
+        """Send a request and return its response."""
         self.send(*pieces)
         return self.answer(method)
 
@@ -87,7 +87,7 @@ class Client:
         return body
 
     def answer(self, method=b"GET"):
-        """Return the next answer."""
+        """Return the next response."""
         head = self._until(b"\r\n\r\n")
         first, *lines = head.decode("latin-1").split("\r\n")
         pairs = [line.split(": ", 1) for line in lines]

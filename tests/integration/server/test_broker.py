@@ -1,4 +1,4 @@
-"""The embedded broker is there again, whatever becomes of its process or its socket."""
+"""The embedded broker recovers from the loss of its process or its socket."""
 
 import os
 import signal
@@ -17,12 +17,12 @@ pytestmark = pytest.mark.needs("redis-server")
 def broker(tmp_path):
     made = EmbeddedBroker(tmp_path, redis_program())
     made.start()
-    wait_until(lambda: answers(tmp_path), seconds=10, what="the broker answers")
+    wait_until(lambda: is_responding(tmp_path), seconds=10, what="the broker answers")
     yield tmp_path
     made.stop()
 
 
-def answers(directory):
+def is_responding(directory):
     with redis.Redis(unix_socket_path=str(socket_path(directory))) as client:
         try:
             return client.ping()
@@ -34,15 +34,15 @@ def process_of(directory):
     return int((directory / "run" / "broker.pid").read_text())
 
 
-def wait_for_another(directory, old):
+def wait_for_new_process(directory, old):
     wait_until(lambda: process_of(directory) != old, seconds=20, what="there is another broker")
-    wait_until(lambda: answers(directory), seconds=20, what="it answers")
+    wait_until(lambda: is_responding(directory), seconds=20, what="it answers")
 
 
 def test_killed_broker_is_restarted(broker):
     old = process_of(broker)
     os.kill(old, signal.SIGKILL)
-    wait_for_another(broker, old)
+    wait_for_new_process(broker, old)
 
 
 def test_workers_share_broker_and_remaining_worker_restarts_it(tmp_path):
@@ -51,9 +51,9 @@ def test_workers_share_broker_and_remaining_worker_restarts_it(tmp_path):
     old = process_of(tmp_path)
     second.start()
     try:
-        assert answers(tmp_path)
+        assert is_responding(tmp_path)
         assert process_of(tmp_path) == old
         first.stop()
-        wait_for_another(tmp_path, old)
+        wait_for_new_process(tmp_path, old)
     finally:
         second.stop()

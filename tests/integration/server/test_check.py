@@ -1,4 +1,4 @@
-"""`manage.py check`: what Django's command says, and what an upgrade would do."""
+"""`manage.py check`: Django's checks, and the preview of an upgrade."""
 
 import json
 from datetime import timedelta

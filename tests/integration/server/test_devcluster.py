@@ -11,7 +11,7 @@ from django.core.management import CommandError, call_command
 
 @pytest.fixture
 def stranger():
-    """A program of somebody else, whose number the folder names."""
+    """An unrelated process whose PID is recorded in the folder."""
     with subprocess.Popen(["sleep", "300"]) as process:
         yield process
         process.kill()
@@ -54,7 +54,7 @@ def test_unrelated_process_is_not_killed(folder, stranger, capsys, action):
     assert state.rpartition(")")[2].split()[0] == "S"
 
 
-def test_moved_or_copied_cluster_folder_still_works(folder, tmp_path, capsys):
+def test_moved_cluster_folder_uses_its_new_path(folder, tmp_path, capsys):
     moved = folder.rename(tmp_path / "moved")
     node = status_of(moved, capsys)
     assert node["data_dir"] == node["env"]["RS3GW_DATA_DIR"] == str(moved / "us-east-1-1")

@@ -1,4 +1,4 @@
-"""Who makes the first access key: one node of a region, and none that joins others."""
+"""One node of a region creates the first access key; joining nodes create none."""
 
 import json
 
@@ -18,7 +18,7 @@ KEY = {"scope": "access_key", "name": "AKREGION", "value": {"is_enabled": True}}
 
 @pytest.fixture
 def seeds(db, settings, monkeypatch):
-    """What the nodes at two seed addresses know; those that are not named are silent."""
+    """Responses of the nodes at two seed addresses; the others do not respond."""
     settings.RS3GW_CLUSTER_ENABLED = True
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "b:9001"
     settings.RS3GW_CLUSTER_SEED_NODES = ["b:9001", "c:9001", "d:9001"]

@@ -1,4 +1,4 @@
-"""Threads, limits and the end of a server, over real sockets."""
+"""Threads, limits and shutdown of a server, over real sockets."""
 
 import contextlib
 import socket

@@ -1,4 +1,4 @@
-"""What an application is given of a request, over real sockets."""
+"""How requests reach the WSGI application, over real sockets."""
 
 import pytest
 

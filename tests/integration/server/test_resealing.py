@@ -1,4 +1,4 @@
-"""Another RS3GW_SECRET_KEY: nothing is lost, and nothing needs the old one any more."""
+"""Rotating RS3GW_SECRET_KEY loses nothing, and makes the old key unnecessary."""
 
 import ast
 import importlib
@@ -86,7 +86,7 @@ def change_key(settings):
     settings.SECRET_KEY_FALLBACKS = [former]
 
 
-def opens_everything(s3):
+def use_all_secrets(s3):
     """Use every secret that `s3` made."""
     assert s3.get_object(Bucket="photos", Key="k")["Body"].read() == b"secret"
     part = {"Bucket": "photos", "Key": "parts", "UploadId": s3.upload_id, "PartNumber": 1}
@@ -142,7 +142,7 @@ def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
     before, written = sealed_texts(), stamps()
     assert len(before) == 18
     change_key(alone)
-    opens_everything(s3)
+    use_all_secrets(s3)
     assert sealed_texts() >= before
 
     said, status = reseal()
@@ -151,7 +151,7 @@ def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
     assert not sealed_texts() & before
     assert stamps() == written
     alone.SECRET_KEY_FALLBACKS = []
-    opens_everything(s3)
+    use_all_secrets(s3)
     assert reseal()[0].startswith("0 rows were re-encrypted")
 
 

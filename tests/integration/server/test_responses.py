@@ -1,4 +1,4 @@
-"""What a client receives, over real sockets."""
+"""Responses as a client receives them, over real sockets."""
 
 import logging
 import os
@@ -16,7 +16,7 @@ HEAD = b"HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n"
 GET_1_0 = b"GET /a HTTP/1.0\r\n\r\n"
 
 
-def answering(chunks, headers=(), status="200 OK"):
+def app_returning(chunks, headers=(), status="200 OK"):
     def app(environ, start_response):
         start_response(status, list(headers))
         return chunks
@@ -34,7 +34,7 @@ def file():
 
 
 def test_headers_and_small_body_are_sent_in_one_write(servers):
-    with Client(servers.start(answering([b"hello"])).port) as client:
+    with Client(servers.start(app_returning([b"hello"])).port) as client:
         client.send(GET)
         data = client.socket.recv(65536)
     assert data.startswith(b"HTTP/1.1 200 OK\r\n")
@@ -43,7 +43,7 @@ def test_headers_and_small_body_are_sent_in_one_write(servers):
 
 
 def test_every_response_has_server_and_date_headers(servers):
-    app = answering([b"x"], [("Date", "yesterday"), ("server", "other")])
+    app = app_returning([b"x"], [("Date", "yesterday"), ("server", "other")])
     with Client(servers.start(app).port) as client:
         answer = client.ask(GET)
     assert answer.headers["server"] == "rs3gw"
@@ -65,7 +65,7 @@ def test_response_of_unknown_length_is_chunked(servers):
 
 
 def test_http_1_0_response_ends_by_closing_connection(servers):
-    with Client(servers.start(answering([b"a", b"b"])).port) as client:
+    with Client(servers.start(app_returning([b"a", b"b"])).port) as client:
         answer = client.ask(GET_1_0)
         assert "transfer-encoding" not in answer.headers
         assert answer.body == b"ab"
@@ -73,7 +73,7 @@ def test_http_1_0_response_ends_by_closing_connection(servers):
 
 
 def test_http_1_0_client_can_use_keep_alive(servers):
-    with Client(servers.start(answering([b"ab"])).port) as client:
+    with Client(servers.start(app_returning([b"ab"])).port) as client:
         for _ in range(2):
             answer = client.ask(b"GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
             assert (answer.body, answer.headers["connection"]) == (b"ab", "keep-alive")
@@ -81,7 +81,7 @@ def test_http_1_0_client_can_use_keep_alive(servers):
 
 @pytest.mark.parametrize("headers", [[], [("Content-Length", "5")]])
 def test_head_response_has_no_body(servers, headers):
-    with Client(servers.start(answering([b"hello"], headers)).port) as client:
+    with Client(servers.start(app_returning([b"hello"], headers)).port) as client:
         for _ in range(2):
             answer = client.ask(HEAD, method=b"HEAD")
             assert answer.status == 200
@@ -91,7 +91,7 @@ def test_head_response_has_no_body(servers, headers):
 @pytest.mark.parametrize("status", ["204 No Content", "304 Not Modified"])
 @pytest.mark.parametrize("chunks", [[], [b""], [b"unasked"], [b"a", b"b"]])
 def test_bodyless_response_has_no_framing(servers, status, chunks):
-    with Client(servers.start(answering(chunks, status=status)).port) as client:
+    with Client(servers.start(app_returning(chunks, status=status)).port) as client:
         for _ in range(2):
             answer = client.ask(GET)
             assert answer.status == int(status[:3])
@@ -99,35 +99,35 @@ def test_bodyless_response_has_no_framing(servers, status, chunks):
 
 
 def test_304_response_keeps_content_length(servers):
-    app = answering([b"hello"], [("Content-Length", "5")], "304 Not Modified")
+    app = app_returning([b"hello"], [("Content-Length", "5")], "304 Not Modified")
     with Client(servers.start(app).port) as client:
         for _ in range(2):
             assert client.ask(GET).headers["content-length"] == "5"
 
 
 def test_head_response_of_unknown_length_keeps_connection_usable(servers):
-    with Client(servers.start(answering([b"a", b"b"])).port) as client:
+    with Client(servers.start(app_returning([b"a", b"b"])).port) as client:
         for _ in range(2):
             assert client.ask(HEAD, method=b"HEAD").status == 200
             assert client.ask(GET).body == b"ab"
 
 
 def test_body_longer_than_content_length_is_truncated(servers):
-    app = answering([b"hel", b"lo world"], [("Content-Length", "5")])
+    app = app_returning([b"hel", b"lo world"], [("Content-Length", "5")])
     with Client(servers.start(app).port) as client:
         assert client.ask(GET).body == b"hello"
         assert client.ask(GET).body == b"hello"
 
 
 def test_body_shorter_than_content_length_closes_connection(servers, caplog):
-    app = answering([b"hel"], [("Content-Length", "5")])
+    app = app_returning([b"hel"], [("Content-Length", "5")])
     with caplog.at_level(logging.ERROR), Client(servers.start(app).port) as client:
         client.send(GET)
         assert client.rest().endswith(b"\r\n\r\nhel")
 
 
 def test_response_header_injection_is_prevented(servers):
-    app = answering([b""], [("X-A", "a\r\nX-B: b"), ("X-C\r\nX-D", "d"), ("X-E", "e")])
+    app = app_returning([b""], [("X-A", "a\r\nX-B: b"), ("X-C\r\nX-D", "d"), ("X-E", "e")])
     with Client(servers.start(app).port) as client:
         answer = client.ask(GET)
     assert b"X-B" not in answer.raw_head
@@ -136,7 +136,7 @@ def test_response_header_injection_is_prevented(servers):
 
 
 def test_application_may_close_the_connection(servers):
-    with Client(servers.start(answering([b"a"], [("Connection", "close")])).port) as client:
+    with Client(servers.start(app_returning([b"a"], [("Connection", "close")])).port) as client:
         assert client.ask(GET).headers["connection"] == "close"
         assert client.is_closed()
 
@@ -189,7 +189,7 @@ def test_second_start_response_replaces_first_after_error(servers):
 
 
 class Closing:
-    """An answer that notes whether it was closed."""
+    """A response iterable that records whether it was closed."""
 
     def __init__(self, chunk, count):
         self.closed = threading.Event()
@@ -205,14 +205,14 @@ class Closing:
 
 def test_response_iterable_is_closed_after_sending(servers):
     chunks = Closing(b"x", 3)
-    with Client(servers.start(answering(chunks)).port) as client:
+    with Client(servers.start(app_returning(chunks)).port) as client:
         assert client.ask(GET).body == b"xxx"
         assert chunks.closed.wait(PATIENCE_SECONDS)
 
 
 def test_response_iterable_is_closed_when_client_disconnects(servers):
     chunks = Closing(b"x" * 100_000, 1_000_000)
-    client = Client(servers.start(answering(chunks)).port)
+    client = Client(servers.start(app_returning(chunks)).port)
     client.send(GET)
     client.socket.recv(1000)
     client.socket.close()
@@ -221,7 +221,7 @@ def test_response_iterable_is_closed_when_client_disconnects(servers):
 
 def test_response_iterable_is_closed_when_client_stops_reading(servers):
     chunks = Closing(b"x" * 100_000, 1_000_000)
-    listener = servers.start(answering(chunks), progress_timeout_seconds=0.1)
+    listener = servers.start(app_returning(chunks), progress_timeout_seconds=0.1)
     with Client(listener.port) as client:
         client.send(GET)
         assert chunks.closed.wait(PATIENCE_SECONDS)
@@ -232,7 +232,7 @@ def test_error_in_response_close_is_logged_and_connection_survives(servers, capl
         def close(self):
             raise RuntimeError("close failed")
 
-    app = answering(Failing(b"x", 1))
+    app = app_returning(Failing(b"x", 1))
     with caplog.at_level(logging.ERROR), Client(servers.start(app).port) as client:
         assert client.ask(GET).body == b"x"
         assert client.ask(GET).body == b"x"

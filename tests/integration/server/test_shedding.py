@@ -1,4 +1,4 @@
-"""More requests than can be answered in time: some run, some wait, the rest hear it at once."""
+"""Load shedding: some requests run, some are queued, the rest are refused at once."""
 
 import contextlib
 import threading
@@ -32,14 +32,14 @@ class Gate:
         return [b"done"]
 
 
-def turned_away(environ, start_response):
+def shed_response(environ, start_response):
     start_response("503 Slow Down", [("Retry-After", "1")])
     return [b"later"]
 
 
 @pytest.fixture
 def port(servers):
-    """Start a port with two places and two seats for those that wait."""
+    """Start a port with two slots and a queue of two."""
 
     def start(*, wait_seconds=PATIENCE_SECONDS, waiting_max=2):
         gate, shed = Gate(), []
@@ -49,7 +49,7 @@ def port(servers):
                 waiting_max=waiting_max,
                 wait_seconds=wait_seconds,
                 is_limited=lambda request: request.target != b"/healthz",
-                shed_app=turned_away,
+                shed_app=shed_response,
                 on_shed=shed.append,
             )
         )
@@ -61,7 +61,7 @@ def port(servers):
 
 @contextlib.contextmanager
 def filled(number, gate, admission):
-    """Occupy all places and seats."""
+    """Fill all slots and the queue."""
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Client(number)) for _ in range(4)]
         for client in clients:

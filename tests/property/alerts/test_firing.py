@@ -1,4 +1,4 @@
-"""Laws of alerts: what fires is a function of values over time, and nothing is said twice."""
+"""Laws of alerts: firing depends on values over time, and no notification is duplicated."""
 
 from dataclasses import replace
 from itertools import takewhile
@@ -30,7 +30,7 @@ RULES = st.builds(
 
 
 def written(values):
-    """Return what is kept of values that were seen in equal steps: no row for a 0 that goes on."""
+    """Return the stored readings of evenly spaced values: no row for a repeated 0."""
     spans = []
     for number, value in enumerate(values):
         at = START + number * TICK
@@ -41,8 +41,8 @@ def written(values):
     return spans
 
 
-def live(rule, values, *, node="node-1", muted=frozenset()):
-    """Return every step that a node takes that looks again and again, with its time."""
+def evaluate_over_time(rule, values, *, node="node-1", muted=frozenset()):
+    """Return every step of repeated evaluations, with its time."""
     taken, standings = [], {}
     for number in range(len(values)):
         now = START + number * TICK
@@ -62,12 +62,12 @@ def live(rule, values, *, node="node-1", muted=frozenset()):
 
 
 def run(values, holds):
-    """Return for how long the last values have held, in looks; 0 when the last one does not."""
+    """Return for how many evaluations the condition has held; 0 if it fails in the last one."""
     return len(list(takewhile(holds, reversed(values))))
 
 
-def as_described(rule, values):
-    """Return when an alert begins and ends by what the documents say, look by look."""
+def reference_notifications(rule, values):
+    """Reference model: return when an alert begins and ends according to the docs."""
     found, fires = [], False
     for number in range(len(values)):
         seen, now = values[: number + 1], START + number * TICK
@@ -85,8 +85,11 @@ def as_described(rule, values):
 @given(RULES, VALUES)
 def test_notifications_match_reference_model_and_preview(rule, values):
     rule = replace(rule, repeat_seconds=0.0)
-    expected = as_described(rule, values)
-    taken = [(now, step.notification, step.standing.since) for now, step in live(rule, values)]
+    expected = reference_notifications(rule, values)
+    taken = [
+        (now, step.notification, step.standing.since)
+        for now, step in evaluate_over_time(rule, values)
+    ]
     assert taken == expected
     found = episodes(rule, written(values), START + (len(values) - 1) * TICK)
     assert [episode.since for episode in found] == [
@@ -99,7 +102,7 @@ def test_notifications_match_reference_model_and_preview(rule, values):
 @given(RULES, VALUES, st.sets(st.integers(0, 60)))
 def test_alert_fires_and_resolves_once_and_repeats_at_interval(rule, values, muted):
     last, at = None, 0.0
-    for now, step in live(rule, values, muted=muted):
+    for now, step in evaluate_over_time(rule, values, muted=muted):
         if step.notification is None:
             last = None if step.standing.ended_at else last
             continue
@@ -115,7 +118,11 @@ def test_alert_fires_and_resolves_once_and_repeats_at_interval(rule, values, mut
 @given(RULES, VALUES)
 def test_message_ids_are_unique_and_stable_across_restart(rule, values):
     once, again = (
-        [message_id("ops", step) for _, step in live(rule, values) if step.notification]
+        [
+            message_id("ops", step)
+            for _, step in evaluate_over_time(rule, values)
+            if step.notification
+        ]
         for _ in range(2)
     )
     assert once == again

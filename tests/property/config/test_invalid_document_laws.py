@@ -1,4 +1,4 @@
-"""Whatever a document says, it is read or refused with a reason, and nothing else happens."""
+"""Any document is either parsed or refused with a reason."""
 
 from functools import reduce
 

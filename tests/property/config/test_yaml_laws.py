@@ -1,4 +1,4 @@
-"""YAML gives back what was written, and nothing that is hostile."""
+"""YAML round-trips, and malicious input is refused."""
 
 import pytest
 import yaml

@@ -1,4 +1,4 @@
-"""What a backup says of itself is not believed."""
+"""The records of a backup are validated when they are read."""
 
 import hashlib
 
@@ -11,7 +11,7 @@ BODY = b"bytes of an object"
 SHA256 = hashlib.sha256(BODY).hexdigest()
 
 
-class Taker:
+class RecordCollector:
     def __init__(self):
         self.rows, self.bodies = [], {}
 
@@ -32,7 +32,7 @@ def written(sha256=SHA256, body=BODY):
 
 
 def test_records_round_trip_with_any_read_size():
-    data, taker = b"".join(written()), Taker()
+    data, taker = b"".join(written()), RecordCollector()
     totals = read((data[i : i + 7] for i in range(0, len(data), 7)), taker)
     assert (taker.rows, taker.bodies) == ([[1], [None]], {SHA256: BODY})
     assert totals.to_json() == {"rows": 2, "bodies": 1, "body_bytes": len(BODY), "damaged": 0}
@@ -40,7 +40,7 @@ def test_records_round_trip_with_any_read_size():
 
 @pytest.mark.parametrize("name", ["../../etc/cron.d/evil", "/etc/passwd", SHA256[:-1], "a/../b"])
 def test_body_name_must_be_hash_and_not_path(name):
-    taker = Taker()
+    taker = RecordCollector()
     with pytest.raises(BackupBroken, match="not a SHA-256 hash"):
         read(written(sha256=name), taker)
     assert taker.bodies == {}
@@ -59,4 +59,4 @@ def test_missing_reordered_or_oversized_parts_are_detected():
         [parts[0], records._HEAD.pack(records.ROWS, 4), b"rows"],
     ):
         with pytest.raises(BackupBroken):
-            read(wrong, Taker())
+            read(wrong, RecordCollector())

@@ -1,4 +1,4 @@
-"""What a node makes of the address of its database."""
+"""Parsing of the database URL."""
 
 from urllib.parse import quote
 

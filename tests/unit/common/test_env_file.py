@@ -1,4 +1,4 @@
-"""Settings and secrets in files mean what was typed, whoever saved them."""
+"""Settings and secrets in files are read as typed, whichever editor saved them."""
 
 import os
 import subprocess

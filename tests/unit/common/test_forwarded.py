@@ -1,4 +1,4 @@
-"""What is believed of a client that comes through proxies."""
+"""Which forwarding headers of proxies are trusted."""
 
 import pytest
 from hypothesis import given

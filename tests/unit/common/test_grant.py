@@ -1,4 +1,4 @@
-"""What a region gave a node that joined by a token, and the settings that follow from it."""
+"""The grant of a node that joined by a token, and the settings derived from it."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""No text from outside makes a line of the log, breaks one, or carries a secret into it."""
+"""Untrusted text cannot forge or break a log line, or leak a secret into it."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""Requests have ids of their own; a client may choose the trace, and nothing else."""
+"""The server generates request ids; a client may only choose the trace id."""
 
 from dataclasses import replace
 from uuid import UUID

@@ -1,4 +1,4 @@
-"""Node-to-node signatures prove who asks for what, once, and now."""
+"""Node-to-node signatures authenticate sender and request, and prevent replay."""
 
 import dataclasses
 

@@ -1,4 +1,4 @@
-"""Spans have the ids of the log, and are made only where somebody wants them."""
+"""Spans use the ids of the log, and are created only if a collector is configured."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer

@@ -1,4 +1,4 @@
-"""The first signal asks, the second insists."""
+"""The first signal requests a stop, the second forces it."""
 
 import subprocess
 import sys
@@ -23,7 +23,7 @@ signals.wait()
 
 
 @pytest.fixture(autouse=True)
-def _forgotten():
+def _reset_process_state():
     yield
     process_state.reset()
 

@@ -1,4 +1,4 @@
-"""Numbers read as people say them."""
+"""Sizes and durations are formatted for people."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What is invisible in a text from outside can be seen."""
+"""Invisible characters in untrusted text are made visible."""
 
 import re
 

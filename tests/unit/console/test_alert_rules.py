@@ -1,4 +1,4 @@
-"""The rules that come with a node, and who speaks of what."""
+"""The built-in alert rules, and which node reports which alert."""
 
 import re
 from math import prod
@@ -40,7 +40,7 @@ def test_builtin_rules_match_prometheus_rules():
 
 
 def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
-    """Return what a node does that sees another one dead for ten minutes."""
+    """Return the alert steps of a node whose peer has been dead for ten minutes."""
     known = Facts(
         node=node,
         nodes={*up, dead},

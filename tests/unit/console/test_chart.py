@@ -1,4 +1,4 @@
-"""Where the chart of lag draws what, whatever the reader's language."""
+"""The geometry of the lag chart, in any locale."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,4 +1,4 @@
-"""The geometry of the replication map, and of small lines."""
+"""The geometry of the replication map and of sparklines."""
 
 import itertools
 import re

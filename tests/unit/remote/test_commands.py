@@ -1,4 +1,4 @@
-"""The commands against a stand-in of a node, which answers as it is told and notes what came."""
+"""Remote commands against a stub node that returns canned responses and records requests."""
 
 import json
 import threading

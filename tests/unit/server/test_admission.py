@@ -1,4 +1,4 @@
-"""Who needs a place on the S3 port, and what those hear who get none."""
+"""Admission control on the S3 port: which requests need a slot."""
 
 import pytest
 

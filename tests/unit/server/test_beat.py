@@ -1,4 +1,4 @@
-"""Ticks come as scheduled, whatever becomes of clocks and of the tick before."""
+"""Ticks run on schedule despite clock changes and failed or hanging ticks."""
 
 import threading
 
@@ -14,13 +14,13 @@ INTERVAL_SECONDS = 5.0
 
 
 class Clocks:
-    """A wall clock that can be set, and one that only goes on."""
+    """A wall clock that can be set, and a monotonic clock."""
 
     def __init__(self):
         self.wall_seconds, self.steady_seconds = 1_800_000_000.0, 50.0
 
 
-class AtOnce:
+class InlineExecutor:
     """An executor that runs everything in the calling thread."""
 
     def __init__(self, *_, **__):
@@ -40,7 +40,7 @@ def clocks(monkeypatch):
 
 @pytest.fixture
 def committed(monkeypatch):
-    """What stands for the state of the database: a list whose length changes with a commit."""
+    """A stub of the database state: a list whose length changes with a commit."""
     found = []
     monkeypatch.setattr(database, "mark", lambda: len(found))
     monkeypatch.setattr(database, "release_connections", lambda: None)
@@ -71,7 +71,7 @@ def application(runs):
 
 @pytest.fixture
 def beat(application, clocks, committed, monkeypatch):
-    monkeypatch.setattr(beat_module, "ThreadPoolExecutor", AtOnce)
+    monkeypatch.setattr(beat_module, "ThreadPoolExecutor", InlineExecutor)
     return Beat(application, 4)
 
 

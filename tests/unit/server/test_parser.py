@@ -1,4 +1,4 @@
-"""The request parser: what it takes, what it refuses, and that any bytes leave it sane."""
+"""The request parser: accepted and refused input, and robustness against any bytes."""
 
 import pytest
 from hypothesis import given, settings
