@@ -3,7 +3,7 @@
 from tests import audit
 
 
-def test_a_pinned_version_with_a_known_hole_is_named():
+def test_audit_reports_vulnerable_pinned_version():
     pins = audit.pins_in("django==5.2.1 \\\n    --hash=sha256:00\n# via x\nRequests[socks]==2.0\n")
     advisories = [
         {"id": "B", "v": "<5.2.2"},

@@ -16,7 +16,7 @@ COMPOSE = yaml.safe_load((DOCKER / "compose.yaml").read_text(encoding="utf-8"))
 NODES = {name: s for name, s in COMPOSE["services"].items() if s["image"] == "rs3gw"}
 
 
-def test_only_settings_that_are_read_are_set():
+def test_docker_files_set_only_known_settings():
     services = COMPOSE["services"].values()
     named = {name for service in services for name in service.get("environment", {})}
     for path in ("env.example", "Dockerfile", "health.py"):
@@ -27,12 +27,12 @@ def test_only_settings_that_are_read_are_set():
     assert ours - known == set()
 
 
-def test_the_example_can_be_read_with_all_its_lines():
+def test_env_example_parses_when_uncommented():
     text = (DOCKER / "env.example").read_text(encoding="utf-8")
     assert "RS3GW_CLUSTER_SECRET_FILE" in env_file.parse(text.replace("#RS3GW_", "RS3GW_"))
 
 
-def test_every_secret_is_made_and_none_has_a_default(tmp_path):
+def test_every_compose_secret_is_generated_without_default(tmp_path):
     shutil.copy(DOCKER / "secrets.sh", tmp_path)
     made = []
     for _ in range(2):
@@ -50,7 +50,7 @@ def test_every_secret_is_made_and_none_has_a_default(tmp_path):
         assert {path.removeprefix("/run/secrets/") for path in files} <= secrets
 
 
-def test_every_node_has_its_database_and_its_watcher():
+def test_every_node_has_database_and_prometheus_target():
     databases = re.findall(
         r"CREATE DATABASE (\w+);", (DOCKER / "postgres/databases.sql").read_text()
     )
@@ -61,7 +61,7 @@ def test_every_node_has_its_database_and_its_watcher():
     assert targets == [f"{name}:9000" for name in NODES]
 
 
-def test_what_is_sent_and_mounted_is_there():
+def test_build_context_and_mount_paths_exist():
     sent = (DOCKER / "Dockerfile.dockerignore").read_text().splitlines()
     sources = [DOCKER.parent / line[1:] for line in sent if line.startswith("!")]
     mounts = [v for s in COMPOSE["services"].values() for v in s.get("volumes", []) if v[0] == "."]
@@ -70,7 +70,7 @@ def test_what_is_sent_and_mounted_is_there():
     assert [path for path in sources if not path.exists()] == []
 
 
-def test_a_build_is_sent_all_that_the_package_is_made_of():
+def test_build_context_includes_all_package_sources():
     project = tomllib.loads((DOCKER.parent / "pyproject.toml").read_text())
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
     needed = {

@@ -51,7 +51,7 @@ def test_every_setting_is_documented():
     assert read_settings() - documented("docs/settings.md", SETTING) == set()
 
 
-def test_no_document_names_a_setting_that_is_not_read():
+def test_documents_name_only_existing_settings():
     known = read_settings() | OF_CLIENTS
     for path in DOCUMENTS:
         named = set(SETTING.findall(path.read_text(encoding="utf-8"))) - known
@@ -93,7 +93,7 @@ def anchors_of(path):
     return {re.sub(r"[^\w\- ]", "", h.lower()).strip().replace(" ", "-") for h in headings}
 
 
-def test_links_inside_the_repository_lead_somewhere():
+def test_internal_links_resolve():
     for path, link in ((page, to) for page in DOCUMENTS for to in LINK.findall(text_of(page))):
         if "://" in link or link.startswith("mailto:"):
             continue
@@ -109,7 +109,7 @@ def test_index_links_to_every_page():
     assert pages - set(LINK.findall(text_of("docs/README.md"))) == set()
 
 
-def test_only_the_upgrade_page_speaks_of_older_releases():
+def test_only_upgrade_page_mentions_older_releases():
     remark = re.compile(r"(older|earlier|previous)\s+releases?|release\s+0\.\d", re.IGNORECASE)
     pages = (path for path in (ROOT / "docs").glob("*.md") if remark.search(text_of(path)))
     assert [path.name for path in pages] == ["upgrade.md"]
@@ -123,12 +123,12 @@ def test_nothing_cites_a_place_outside_the_repository():
     assert found == []
 
 
-def test_decision_records_have_a_number_of_their_own():
+def test_decision_record_numbers_are_unique():
     numbers = [path.name[:4] for path in (ROOT / "docs" / "decisions").glob("*.md")]
     assert len(set(numbers)) == len(numbers) > 10
 
 
-def test_the_page_of_s3_shows_what_becomes_of_each_operation():
+def test_s3_compatibility_page_is_up_to_date():
     from tests import s3_model
 
     assert text_of("docs/s3-compatibility.md") == s3_model.page(), (

@@ -56,7 +56,7 @@ def private_names(tree, ours):
                 yield node.attr
 
 
-def test_private_names_of_other_packages_are_used_only_where_no_public_one_serves():
+def test_only_listed_private_names_of_dependencies_are_used():
     trees = {name_of(path): ast.parse(path.read_text()) for path in sources}
     ours = {name for tree in trees.values() for name in defined_in(tree)}
     used = {name: file for file, tree in trees.items() for name in private_names(tree, ours)}
@@ -64,7 +64,7 @@ def test_private_names_of_other_packages_are_used_only_where_no_public_one_serve
     assert NEEDED.keys() - used.keys() == set()
 
 
-def test_the_check_finds_imports_attributes_and_inherited_methods():
+def test_private_name_check_finds_imports_attributes_and_overrides():
     code = "from a.internal import b; import c._d; x._e = self._f() + self._own + super()._own"
     found = set(private_names(ast.parse(code), {"_own"}))
     assert found == {"a.internal.b", "c._d", "_e", "_f", "_own"}

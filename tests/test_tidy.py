@@ -36,11 +36,11 @@ def faults_of(path):
     yield from (f"{name_of(path)}: has {word}" for word in LEFTOVERS if word in text)
 
 
-def test_sources_are_tidy():
+def test_sources_have_docstrings_and_no_leftovers():
     assert [fault for path in sources for fault in faults_of(path)] == []
 
 
-def test_tests_are_tidy():
+def test_test_files_have_no_leftovers():
     texts = {path: path.read_text() for path in tests}
     found = [
         f"{name_of(path)}: has {word}"

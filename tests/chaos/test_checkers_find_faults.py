@@ -28,7 +28,7 @@ def torment(experiment):
 
 
 @pytest.mark.parametrize("mutant", FOUND_BY)
-def test_a_broken_node_is_found(run, mutant):
+def test_checkers_detect_deliberately_broken_node(run, mutant):
     with run("quorum", mutant=mutant, load={"weights": (45, 30, 20, 5)}) as experiment:
         torment(experiment)
         experiment.show()
@@ -37,7 +37,7 @@ def test_a_broken_node_is_found(run, mutant):
     assert any(words in str(caught.value) for words in FOUND_BY[mutant]), str(caught.value)
 
 
-def test_nothing_is_found_in_sound_nodes(run):
+def test_checkers_pass_without_faults(run):
     with run("quorum") as experiment:
         torment(experiment)
         experiment.converge()

@@ -27,7 +27,7 @@ def endure(experiment, fault):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a disk is full")
-def test_a_disk_is_full(run, mode):
+def test_cluster_survives_full_disk(run, mode):
     with run(mode) as experiment:
         window = endure(experiment, faults.full_disk(experiment.cluster, VICTIM))
     told = [op for op in experiment.history if op.is_write and op.node == VICTIM]
@@ -41,14 +41,14 @@ def test_a_disk_is_full(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a disk fails to sync")
-def test_a_disk_does_not_sync(run, mode):
+def test_cluster_survives_fsync_errors(run, mode):
     with run(mode) as experiment:
         endure(experiment, faults.failing_disk(experiment.cluster, VICTIM))
     experiment.check()
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_disk_cannot_write(run, mode):
+def test_cluster_survives_disk_write_errors(run, mode):
     with run(mode) as experiment:
         window = endure(experiment, faults.failing_disk(experiment.cluster, VICTIM, "write"))
     experiment.require(checkers.all_refused(experiment.history, [VICTIM], *window))
@@ -57,7 +57,7 @@ def test_a_disk_cannot_write(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_disk_cannot_read(run, mode):
+def test_cluster_survives_disk_read_errors(run, mode):
     """What a node cannot read of its bodies comes from another one."""
     with run(mode) as experiment:
         fault = faults.failing_disk(experiment.cluster, VICTIM, "read", place="blobs")
@@ -69,7 +69,7 @@ def test_a_disk_cannot_read(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_disk_takes_no_new_files(run, mode):
+def test_cluster_survives_file_creation_errors(run, mode):
     with run(mode) as experiment:
         window = endure(experiment, faults.disk_without_names(experiment.cluster, VICTIM))
     experiment.require(checkers.all_read(experiment.history, OTHERS, *window))
@@ -78,7 +78,7 @@ def test_a_disk_takes_no_new_files(run, mode):
 
 @pytest.mark.parametrize("rate", [0.5, 2.0], ids=["slow", "fast"])
 @pytest.mark.parametrize("mode", MODES)
-def test_a_clock_drifts(run, mode, rate):
+def test_cluster_survives_clock_drift(run, mode, rate):
     with run(mode) as experiment:
         endure(experiment, faults.drifting_clock(experiment.cluster, VICTIM, rate))
     experiment.check()
@@ -87,7 +87,7 @@ def test_a_clock_drifts(run, mode, rate):
 @pytest.mark.parametrize("seconds", [HOUR_SECONDS, DAY_SECONDS], ids=["an-hour", "a-day"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a clock is an hour or a day behind")
-def test_a_clock_is_behind(run, mode, seconds):
+def test_cluster_survives_clock_set_back(run, mode, seconds):
     with run(mode) as experiment:
         window = endure(experiment, faults.wrong_clock(experiment.cluster, VICTIM, -seconds))
     if mode == "async":
@@ -111,7 +111,7 @@ def held_back(cluster, node):
 @pytest.mark.parametrize("seconds", [HOUR_SECONDS, DAY_SECONDS], ids=["an-hour", "a-day"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a clock is an hour or a day ahead")
-def test_a_clock_is_ahead(run, mode, seconds):
+def test_writes_of_node_with_future_clock_are_held_back(run, mode, seconds):
     """What the node wrote waits on it and is told of; the others are as if it were not there."""
     with run(mode) as experiment:
         # Its own clock has seen the future, and does not forget it.
@@ -135,7 +135,7 @@ def test_a_clock_is_ahead(run, mode, seconds):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("Redis is flushed and killed")
-def test_brokers_forget_and_die(run, mode):
+def test_writes_continue_when_redis_is_flushed_and_killed(run, mode):
     with run(mode) as experiment:
         window = endure(
             experiment, faults.without_broker(experiment.cluster, *experiment.cluster.all)
@@ -147,7 +147,7 @@ def test_brokers_forget_and_die(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a worker is killed")
-def test_a_worker_dies(run, mode):
+def test_cluster_survives_worker_crash(run, mode):
     with run(mode) as experiment:
         endure(experiment, faults.without_worker(experiment.cluster, VICTIM))
     experiment.check()
@@ -155,7 +155,7 @@ def test_a_worker_dies(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("PostgreSQL restarts")
-def test_a_postgres_restarts(run, mode):
+def test_cluster_survives_postgres_restart(run, mode):
     with run(mode, database="postgres") as experiment:
         window = endure(experiment, faults.without_database(experiment.cluster, VICTIM))
     refused = [

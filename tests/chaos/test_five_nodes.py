@@ -12,14 +12,14 @@ MODES = ("async", "quorum", "sync")
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("two nodes of five are cut off")
-def test_two_are_cut_off_from_three(run, mode):
+def test_cluster_survives_three_two_partition(run, mode):
     with run(mode, nodes=5, load={"clients_per_node": 1}) as experiment:
         split(experiment, [0, 1, 2], [3, 4])
     experiment.check()
 
 
 @pytest.mark.parametrize("mode", ["async", "quorum"])
-def test_everything_happens_at_once(run, mode):
+def test_cluster_survives_simultaneous_faults(run, mode):
     with run(mode, nodes=5, load={"clients_per_node": 1}) as experiment:
         cluster = experiment.cluster
         experiment.work(CALM_SECONDS)

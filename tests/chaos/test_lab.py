@@ -18,7 +18,7 @@ def network():
     made.down()
 
 
-def test_clients_reach_the_network_that_the_run_made(network):
+def test_clients_reach_lab_network(network):
     found = []
 
     def call():

@@ -43,7 +43,7 @@ def split(experiment, majority, minority):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("one node of three is cut off")
-def test_one_is_cut_off_from_two(run, mode):
+def test_cluster_survives_two_one_partition(run, mode):
     with run(mode) as experiment:
         split(experiment, [0, 1], [2])
     experiment.check()
@@ -51,7 +51,7 @@ def test_one_is_cut_off_from_two(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("all nodes are cut off from each other")
-def test_each_is_alone(run, mode):
+def test_cluster_survives_isolation_of_every_node(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
         with faults.partitioned(experiment.cluster, [0], [1], [2]):
@@ -65,7 +65,7 @@ def test_each_is_alone(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_two_are_only_heard_by_a_third(run, mode):
+def test_cluster_survives_partial_partition(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
         with faults.bridged(experiment.cluster, 0, 2):
@@ -84,7 +84,7 @@ def test_two_are_only_heard_by_a_third(run, mode):
 @pytest.mark.parametrize("fault", [faults.mute, faults.deaf], ids=["mute", "deaf"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("one node is cut off in one direction")
-def test_one_way_is_lost(run, mode, fault):
+def test_cluster_survives_one_way_partition(run, mode, fault):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
         struck = time.monotonic()
@@ -102,7 +102,7 @@ def test_one_way_is_lost(run, mode, fault):
 @pytest.mark.parametrize("percent", [10, 30])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("the network loses 10 or 30 % of all packets")
-def test_frames_are_lost(run, mode, percent):
+def test_cluster_survives_packet_loss(run, mode, percent):
     with run(mode) as experiment:
         struck, _ = experiment.work(CALM_SECONDS)
         with faults.lossy(experiment.cluster, percent / 100):
@@ -118,7 +118,7 @@ def test_frames_are_lost(run, mode, percent):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("the network of one node has 80 ms and 2 Mbit/s")
-def test_a_link_is_slow(run, mode):
+def test_cluster_survives_slow_link(run, mode):
     with run(mode) as experiment:
         struck, _ = experiment.work(CALM_SECONDS)
         with faults.slow(experiment.cluster, 2, delay_ms=80, jitter_ms=40, kbit=2000):

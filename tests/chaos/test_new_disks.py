@@ -73,7 +73,7 @@ def shown_by(cluster, observer, node):
     return next(found for found in nodes if found["node_id"] == cluster.names[node])
 
 
-def test_a_new_disk_counts_when_it_has_what_a_majority_confirmed(run):
+def test_new_disk_recovers_all_confirmed_writes(run):
     experiment = run("quorum", settings=NO_HELP)
     cluster, bucket = experiment.cluster, experiment.buckets[0]
     lose_the_disk_that_wrote(cluster, bucket)
@@ -85,7 +85,7 @@ def test_a_new_disk_counts_when_it_has_what_a_majority_confirmed(run):
         }
 
 
-def test_a_new_disk_waits_for_the_only_node_that_has_what_was_confirmed(run):
+def test_new_disk_waits_for_only_node_with_confirmed_writes(run):
     experiment = run("quorum", settings=NO_HELP)
     cluster, bucket = experiment.cluster, experiment.buckets[0]
     lose_the_disk_that_wrote(cluster, bucket)

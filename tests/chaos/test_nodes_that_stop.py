@@ -34,7 +34,7 @@ def while_gone(experiment, struck):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("one node of three is killed")
-def test_one_of_three_is_killed(run, mode):
+def test_cluster_survives_one_killed_node(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
         struck = time.monotonic()
@@ -47,7 +47,7 @@ def test_one_of_three_is_killed(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("one node of three hangs")
-def test_one_of_three_is_frozen_for_long(run, mode):
+def test_cluster_survives_long_freeze_of_one_node(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
         struck = time.monotonic()
@@ -60,7 +60,7 @@ def test_one_of_three_is_frozen_for_long(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("one node hangs for a moment")
-def test_a_short_pause_fails_nobody(run, mode):
+def test_short_pause_does_not_mark_node_failed(run, mode):
     with run(mode) as experiment:
         cluster = experiment.cluster
         experiment.work(CALM_SECONDS)
@@ -79,7 +79,7 @@ def test_a_short_pause_fails_nobody(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("all nodes are killed")
-def test_all_are_killed_at_once(run, mode):
+def test_cluster_recovers_after_all_nodes_are_killed(run, mode):
     with run(mode) as experiment:
         experiment.work(2 * CALM_SECONDS)
         with faults.killed(experiment.cluster, *experiment.cluster.all):
@@ -90,7 +90,7 @@ def test_all_are_killed_at_once(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("all nodes lose power")
-def test_all_lose_their_power(run, mode):
+def test_cluster_recovers_after_total_power_loss(run, mode):
     with run(mode) as experiment:
         experiment.work(2 * CALM_SECONDS)
         with faults.power_lost(experiment.cluster, *experiment.cluster.all):
@@ -101,7 +101,7 @@ def test_all_lose_their_power(run, mode):
 
 @pytest.mark.parametrize("mode", ["async", "quorum"])
 @pytest.mark.documented_as("a disk is replaced by an empty one")
-def test_a_disk_is_replaced_by_an_empty_one(run, mode):
+def test_cluster_survives_disk_replacement(run, mode):
     with run(mode) as experiment:
         cluster = experiment.cluster
         experiment.work(2 * CALM_SECONDS)

@@ -68,7 +68,7 @@ def lost_in_a_cut(node, disk, shim):
 
 
 @pytest.mark.parametrize("mutant", ["", "reads-before-the-sync", "never-syncs"])
-def test_what_a_client_has_seen_survives_unless_the_node_is_broken(tmp_path, mutant):
+def test_visible_writes_survive_power_loss_unless_node_is_mutated(tmp_path, mutant):
     disk = Disk(tmp_path / "disk.img", tmp_path / "data")
     shim = Shim(tmp_path / "control", build(tmp_path))
     settings = shim.env() | {"RS3GW_WEB_PROCESSES": "2", "RS3GW_INIT_BUCKETS": BUCKET}
@@ -84,7 +84,7 @@ def test_what_a_client_has_seen_survives_unless_the_node_is_broken(tmp_path, mut
 
 
 @pytest.mark.parametrize("mode", ["async", "quorum"])
-def test_one_with_a_slow_disk_loses_its_power(run, mode):
+def test_peers_never_get_ahead_of_node_that_loses_power(run, mode):
     with run(mode) as experiment:
         cluster = experiment.cluster
         cluster.shims[0].rule("fsync", "delay", delay_ms=SYNC_MS)

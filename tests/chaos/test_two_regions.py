@@ -60,7 +60,7 @@ def write_apart(cluster, bucket, key):
 
 @pytest.mark.parametrize("strategy", WINNERS)
 @pytest.mark.documented_as("clients write in both regions")
-def test_writers_in_both_regions(run, strategy):
+def test_concurrent_writes_in_both_regions_converge(run, strategy):
     resolver, body, names = WINNERS[strategy]
     with run("async", **PLAN, load=LOAD) as experiment:
         cluster, buckets = experiment.cluster, experiment.buckets
@@ -79,7 +79,7 @@ def test_writers_in_both_regions(run, strategy):
         )
 
 
-def test_regions_are_cut_off_from_each_other(run, request):
+def test_regions_converge_after_partition(run, request):
     is_quick = request.config.getoption("--quick")
     seconds = QUICK_OUTAGE_SECONDS if is_quick else OUTAGE_SECONDS
     with run("async", **PLAN, load=LOAD) as experiment:
@@ -94,7 +94,7 @@ def test_regions_are_cut_off_from_each_other(run, request):
     experiment.check()
 
 
-def test_what_a_filter_leaves_out_stays_at_home(run):
+def test_filtered_objects_stay_in_source_region(run):
     with run("async", **PLAN, load=LOAD) as experiment:
         cluster, bucket = experiment.cluster, experiment.buckets[0]
         experiment.workload.rest()

@@ -48,7 +48,7 @@ def configuration(name):
 
 
 @pytest.mark.parametrize("name", ["example", pytest.param("terraform.tf", marks=pytest.mark.slow)])
-def test_what_is_applied_has_no_difference_and_is_destroyed(name, cluster, tmp_path):
+def test_terraform_applies_without_drift_and_destroys(name, cluster, tmp_path):
     (tmp_path / "main.tf").write_text(configuration(name), encoding="utf-8")
     run = runner(tmp_path, cluster.report)
     for step in STEPS:

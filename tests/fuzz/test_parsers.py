@@ -226,7 +226,7 @@ BODIES = {
 
 
 @pytest.mark.parametrize("name", BODIES)
-def test_what_is_read_is_understood_or_refused(name):
+def test_parsers_accept_input_or_raise_expected_error(name):
     read, anticipated, sound = BODIES[name]
     # Not by Hypothesis: it takes a hundred times as long as most of these parsers.
     rng = random.Random(None if IS_LONG else name)

@@ -79,7 +79,7 @@ def operations():
             yield method, path, queried, value_of(asked, components) if asked else st.none()
 
 
-def test_every_request_to_the_api_is_answered_or_refused(node):
+def test_rest_requests_never_cause_internal_error(node):
     bucket_writes.create_bucket(name="photos", owner="root")
     region = region_writes.save_region(
         name="far", endpoints=["127.0.0.5:9"], pairing_key="p" * 40, author="olga"

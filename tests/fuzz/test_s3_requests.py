@@ -127,7 +127,7 @@ def requests(draw):
     return method, key, query, headers, draw(mutated(seed))
 
 
-def test_every_request_is_answered_or_refused(node, monkeypatch):
+def test_s3_requests_never_cause_internal_error(node, monkeypatch):
     def fail(*_):
         raise
 

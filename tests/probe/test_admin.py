@@ -61,12 +61,12 @@ def test_every_node_shows_its_pages_after_login(operators):
             assert 'name="password"' not in answer.text, "the login page again"
 
 
-def test_a_wrong_password_is_refused(cluster, east):
+def test_wrong_password_is_refused(cluster, east):
     intruder = AdminSession(east[0], cluster.report["admin_user"], "wrong")
     assert 'name="password"' in intruder.get("storage/bucket/").text
 
 
-def test_a_bucket_made_in_the_admin_is_on_the_other_nodes(cluster, east, operators):
+def test_bucket_created_in_admin_reaches_other_nodes(cluster, east, operators):
     name = "made-in-the-admin"
     answer = operators[0].post("storage/bucket/add/", {"name": name, "owner": "root"})
     assert answer.status_code == 200, answer.text
@@ -85,7 +85,7 @@ def test_a_bucket_made_in_the_admin_is_on_the_other_nodes(cluster, east, operato
     assert "hello" in operators[0].get("storage/objectversion/?q=hello").text
 
 
-def test_the_api_reports_the_region(cluster, east):
+def test_api_reports_region_status(cluster, east):
     for node in east:
         status = cluster.api(node, "GET", "/api/cluster/status")
         assert status["region"] == "us-east-1"
@@ -97,7 +97,7 @@ def test_the_api_reports_the_region(cluster, east):
         )
 
 
-def test_the_api_describes_itself_and_asks_who_is_there(east):
+def test_api_requires_authentication_but_health_checks_do_not(east):
     node = east[0]
     assert requests.get(f"{node['s3_url']}/api/cluster/status", timeout=90).status_code == 401
     for path in ("/healthz/live", "/healthz/ready"):
@@ -115,7 +115,7 @@ def test_metrics_and_schema_are_served(cluster, east):
     assert "/api/cluster/status" in schema.text
 
 
-def test_an_access_key_made_by_rest_works_on_every_node(cluster, east):
+def test_access_key_made_by_rest_works_on_every_node(cluster, east):
     made = cluster.api(east[1], "POST", "/api/access-keys/", {"name": "probe"})
     for node in east:
         s3 = cluster.client_with(node, made["access_key_id"], made["secret_key"])

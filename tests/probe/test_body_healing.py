@@ -83,7 +83,7 @@ def all_readable(cluster, node, written):
     return all(read(s3, "bodies", key) == body for key, body in written.bodies.items())
 
 
-def test_each_body_settles_on_as_many_nodes_as_it_should(five, written):
+def test_each_body_converges_to_replication_factor(five, written):
     written.wait_settled(five.nodes)
     holding = {node_id for node_ids in written.places(five.nodes).values() for node_id in node_ids}
     assert len(holding) == len(five.nodes)
@@ -91,7 +91,7 @@ def test_each_body_settles_on_as_many_nodes_as_it_should(five, written):
         assert all_readable(five, node, written)
 
 
-def test_a_damaged_body_is_never_served_and_is_repaired(five, written):
+def test_damaged_body_is_never_served_and_is_repaired(five, written):
     written.wait_settled(five.nodes)
     node = five.nodes[1]
     rotten, cut, gone = written.files_on(node)[:3]
@@ -124,7 +124,7 @@ def test_a_damaged_body_is_never_served_and_is_repaired(five, written):
     )
 
 
-def test_a_node_that_leaves_copies_its_bodies_out_first(five, written):
+def test_node_that_leaves_copies_its_bodies_out_first(five, written):
     written.wait_settled(five.nodes)
     leaving, staying = five.nodes[3], [n for n in five.nodes if n is not five.nodes[3]]
     name = leaving["node_id"]
@@ -146,7 +146,7 @@ def test_a_node_that_leaves_copies_its_bodies_out_first(five, written):
     assert all_readable(five, staying[0], written)
 
 
-def test_the_copies_of_a_node_that_stays_away_are_made_again(five, written):
+def test_replicas_of_long_failed_node_are_recreated(five, written):
     staying = [five.nodes[n] for n in (0, 1, 2, 4)]
     written.wait_settled(staying)
     five.kill(staying[2]["node_id"])

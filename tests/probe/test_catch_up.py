@@ -53,7 +53,7 @@ def two_buckets(pair, name):
 
 
 @pytest.mark.parametrize("absence", ["restart", "pause"])
-def test_a_node_that_was_away_leaves_nothing_out(pair, absence):
+def test_returning_node_serves_no_stale_data(pair, absence):
     first, second = pair.nodes
     buckets = two_buckets(pair, absence)
     writer, reader = pair.s3(first), pair.s3(second)
@@ -96,7 +96,7 @@ def test_a_node_that_was_away_leaves_nothing_out(pair, absence):
         assert read(reader, bucket, "before-00") == b"newer"
 
 
-def test_a_node_goes_on_serving_when_the_other_one_stops_with_unsent_changes(pair):
+def test_node_keeps_serving_when_peer_stops_with_unsent_changes(pair):
     first, second = pair.nodes
     bucket, _ = two_buckets(pair, "stop")
     pair.steer_lanes(second, "pause")

@@ -16,7 +16,7 @@ def region(pair, clusters):
     clusters.end()  # One of its nodes has no worker now.
 
 
-def test_celery_workers_and_beat_stand_in_for_the_worker(region):
+def test_celery_worker_and_beat_can_replace_builtin_worker(region):
     first, second = region.status()["nodes"]
     worker = first["pids"]["worker"]
     os.kill(worker, signal.SIGTERM)

@@ -61,7 +61,7 @@ def pod_of(objects):
 
 
 @pytest.mark.parametrize("values", EXAMPLES.values(), ids=EXAMPLES)
-def test_helm_accepts_the_chart_and_its_pods_only_set_what_nodes_know(values):
+def test_chart_is_valid_and_sets_only_known_settings(values):
     checked = helm("lint", values, "--strict")
     assert checked.returncode == 0, checked.stdout
     objects = render(values)
@@ -75,7 +75,7 @@ def test_helm_accepts_the_chart_and_its_pods_only_set_what_nodes_know(values):
     assert node["securityContext"]["readOnlyRootFilesystem"]
 
 
-def test_a_private_authority_is_mounted_and_a_new_one_restarts_the_nodes():
+def test_private_ca_is_mounted_and_changing_it_restarts_pods():
     def annotations(objects):
         return objects["StatefulSet", "store-rs3gw"]["spec"]["template"]["metadata"]["annotations"]
 
@@ -90,7 +90,7 @@ def test_a_private_authority_is_mounted_and_a_new_one_restarts_the_nodes():
     assert annotations(objects) != annotations(render({"caBundle": pem * 2}))
 
 
-def test_settings_reach_the_nodes_as_they_are_written():
+def test_chart_passes_settings_unchanged():
     [node] = pod_of(render(EXAMPLES["all"]))["containers"]
     found = {variable["name"]: variable.get("value") for variable in node["env"]}
     assert found["RS3GW_OUTBOX_MAX_EVENTS"] == "20000000"
@@ -107,13 +107,13 @@ def test_settings_reach_the_nodes_as_they_are_written():
         ({"ingress": {"enabled": True}}, "host"),
     ],
 )
-def test_values_that_mean_nothing_are_refused(values, named):
+def test_invalid_chart_values_are_refused(values, named):
     done = helm("template", values, "store")
     assert done.returncode != 0
     assert named in done.stderr
 
 
-def test_the_chart_installs_the_release_that_it_comes_with():
+def test_chart_version_matches_release():
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == VERSION
 
@@ -185,7 +185,7 @@ class Pods:
         )
 
 
-def test_its_pods_become_a_region_and_are_upgraded_one_after_the_other(tmp_path):
+def test_pods_form_region_and_survive_rolling_upgrade(tmp_path):
     pods = Pods(render({"buckets": ["photos"], "settings": {"RS3GW_DRAIN_SECONDS": 1}}), tmp_path)
     numbers = range(pods.replicas)
     running = [pods.start(number) for number in numbers]

@@ -202,7 +202,7 @@ class Boto3:
         pytest.param(S3cmd, marks=pytest.mark.needs("s3cmd")),
     ],
 )
-def test_a_program_writes_lists_reads_and_deletes(program, cluster, east, tmp_path):
+def test_client_writes_lists_reads_and_deletes(program, cluster, east, tmp_path):
     node, other = east[0], cluster.s3(east[1])
     client = program(node, cluster.report, tmp_path)
     bucket = f"client-{program.__name__.lower()}"
@@ -229,7 +229,7 @@ def test_a_program_writes_lists_reads_and_deletes(program, cluster, east, tmp_pa
 
 
 @pytest.mark.needs("rclone")
-def test_every_s3_port_takes_a_program(cluster, tmp_path):
+def test_client_works_on_every_s3_port(cluster, tmp_path):
     (tmp_path / "source").mkdir()
     (tmp_path / "source" / "hello.txt").write_bytes(b"hello from anywhere")
     for node, program in zip(cluster.nodes, itertools.cycle([Rclone, Boto3])):
@@ -243,7 +243,7 @@ def test_every_s3_port_takes_a_program(cluster, tmp_path):
         assert _tree(place / "target") == {"hello.txt": b"hello from anywhere"}
 
 
-def test_a_presigned_address_works_without_credentials(cluster, east, bucket):
+def test_presigned_url_works_without_credentials(cluster, east, bucket):
     s3 = cluster.s3(east[0], signature_version="s3v4")
     names = {"Bucket": bucket, "Key": "shared/größe 1.bin"}
     put = s3.generate_presigned_url("put_object", Params=names, ExpiresIn=60)

@@ -46,7 +46,7 @@ def settings_of(s3, bucket):
     return policy["Statement"][0]["Action"], bucket_tags[0]["Value"], object_tags[0]["Value"]
 
 
-def test_the_last_policy_and_the_last_tags_hold_on_both(pair, apart):
+def test_latest_policy_and_tags_win_on_both_nodes(pair, apart):
     clients = apart("changed")
     for s3, action in zip(clients, ("s3:GetObject", "s3:PutObject"), strict=True):
         tags = {"TagSet": [{"Key": "side", "Value": action}]}
@@ -64,7 +64,7 @@ def test_the_last_policy_and_the_last_tags_hold_on_both(pair, apart):
         )
 
 
-def test_a_bucket_that_is_deleted_while_the_other_side_writes_stays(pair, apart):
+def test_bucket_deleted_during_concurrent_write_survives(pair, apart):
     deleting, writing = apart("deleted")
     deleting.delete_object(Bucket="deleted", Key="shared")
     deleting.delete_bucket(Bucket="deleted")

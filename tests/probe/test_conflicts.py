@@ -34,7 +34,7 @@ def all_read(cluster, nodes, bucket, body):
         wait_until(lambda s3=s3: read(s3, bucket, "k") == body, 60, f"{body} on {node['node_id']}")
 
 
-def test_a_conflict_has_one_winner_and_one_record_until_somebody_decides(cluster, east, bucket):
+def test_conflict_has_one_winner_and_one_record_until_resolved(cluster, east, bucket):
     path = f"/api/buckets/{bucket}"
     cluster.api(east[0], "PUT", f"{path}/consistency/", {"write": "async"})
     cluster.api(east[0], "PUT", f"{path}/conflict-resolution/", {"strategy": "first_write_wins"})

@@ -55,7 +55,7 @@ def test_one_of_many_conditional_creations_succeeds(cluster, east, careful):
         assert read(clients[0], careful, f"new-{turn}") == str(winners[0]).encode()
 
 
-def test_each_node_reads_what_another_one_just_confirmed(cluster, east, careful):
+def test_confirmed_write_is_immediately_readable_on_other_nodes(cluster, east, careful):
     clients = [cluster.s3(node) for node in east]
     for number in range(WRITES):
         body = str(number).encode()
@@ -63,7 +63,7 @@ def test_each_node_reads_what_another_one_just_confirmed(cluster, east, careful)
         assert read(clients[(number + 1) % 3], careful, "counter") == body
 
 
-def test_a_client_reads_its_own_writes_on_another_node(cluster, east, bucket):
+def test_client_reads_its_own_writes_on_another_node(cluster, east, bucket):
     path = f"/api/buckets/{bucket}/consistency/"
     cluster.api(east[0], "PUT", path, {"write": "async"})
     tokens = []

@@ -56,7 +56,7 @@ def west(pair, east):
     return node
 
 
-def test_a_new_rule_copies_what_the_log_has_forgotten(pair, east, west):
+def test_new_rule_backfills_objects_trimmed_from_log(pair, east, west):
     for node in east:
         job = wait_until(
             lambda node=node: finished(pair, node, "backfill:older-west"), 60, "the job is over"
@@ -69,7 +69,7 @@ def finished(pair, node, name):
     return job if job["state"] == "done" else None
 
 
-def test_a_key_that_was_lost_there_is_found_and_brought_back(pair, east, west):
+def test_key_lost_at_destination_is_detected_and_repaired(pair, east, west):
     forget(west, "k007")
     s3 = pair.s3(west)
     assert read(s3, BUCKET, "k007") is None
@@ -95,7 +95,7 @@ def compare(pair, node, *words):
     return json.loads(pair.manage(node["node_id"], *asked))
 
 
-def test_copies_that_an_edit_leaves_behind_go_and_come_back(pair, east, west):
+def test_rule_edit_removes_and_restores_replicas(pair, east, west):
     rule, s3 = "/api/rules/older-west/", pair.s3(west)
     left = {key for key in OBJECTS if key.startswith("k00")}
     narrowed = {"filter": {"not": [{"prefix": "k00"}]}, "left": "remove"}
@@ -106,7 +106,7 @@ def test_copies_that_an_edit_leaves_behind_go_and_come_back(pair, east, west):
     wait_for_bodies(s3, BUCKET, OBJECTS | LARGE, 60, "the other region")
 
 
-def test_too_many_deletes_wait_for_a_person_and_happen_then(pair, east, west):
+def test_mass_delete_waits_for_manual_release(pair, east, west):
     s3 = pair.s3(east[0])
     gone = sorted(OBJECTS)[:200]
     s3.delete_objects(Bucket=BUCKET, Delete={"Objects": [{"Key": key} for key in gone]})

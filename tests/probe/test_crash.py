@@ -7,7 +7,7 @@ KILLS = 6
 SEED = 20
 
 
-def test_nothing_acknowledged_is_lost_and_nothing_is_left_torn_by_kills():
+def test_kills_lose_no_acknowledged_write_and_leave_no_torn_state():
     with Campaign(seed=SEED) as campaign:
         campaign.run(KILLS)
     assert campaign.kills == KILLS
@@ -15,7 +15,7 @@ def test_nothing_acknowledged_is_lost_and_nothing_is_left_torn_by_kills():
     assert campaign.ledger.counts.kept + campaign.ledger.counts.not_kept > 0, campaign.report()
 
 
-def test_an_operation_that_dies_half_way_is_done_or_not_and_can_be_done_again():
+def test_operation_killed_midway_is_atomic_and_retryable():
     with Points(SEED) as points:
         for name in OPERATIONS:
             points.die_in(name, each=1)

@@ -116,7 +116,7 @@ def keys(lab, request):
 
 
 @pytest.mark.parametrize("fault", WRITE_FAULTS)
-def test_what_a_disk_does_not_take_is_not_acknowledged(lab, keys, fault):
+def test_failed_disk_write_is_not_acknowledged(lab, keys, fault):
     rules, (takes_small, takes_large) = WRITE_FAULTS[fault]
     for slot, (operations, words) in enumerate(rules):
         lab.rule(operations, slot=slot, **words)
@@ -132,7 +132,7 @@ def test_what_a_disk_does_not_take_is_not_acknowledged(lab, keys, fault):
     lab.check()
 
 
-def test_a_write_whose_sync_fails_is_indeterminate_and_later_ones_are_refused(lab, keys):
+def test_failed_fsync_is_indeterminate_and_later_writes_are_refused(lab, keys):
     lab.rule("fsync", error="EIO")
     for key in ("unsynced", "refused"):
         answer = lab.client.ask("PUT", BUCKET, key, body=b"x", expected=(503,))
@@ -141,7 +141,7 @@ def test_a_write_whose_sync_fails_is_indeterminate_and_later_ones_are_refused(la
     assert not may_stay
 
 
-def test_what_a_disk_does_not_give_is_an_error_and_comes_back(lab, keys):
+def test_failed_disk_read_returns_500_and_recovers(lab, keys):
     lab.rule("read", path="blobs")
     assert lab.client.send("GET", BUCKET, keys["read", "large"]).status == 500
     assert lab.read(keys["read", "small"]) in lab.allowed[keys["read", "small"]]
@@ -154,7 +154,7 @@ def test_what_a_disk_does_not_give_is_an_error_and_comes_back(lab, keys):
     lab.check()
 
 
-def test_a_read_that_fails_in_the_middle_ends_the_answer_and_is_looked_into(lab, keys):
+def test_read_error_midway_aborts_response_and_queues_check(lab, keys):
     (body,) = lab.allowed[keys["read", "large"]]
     # The first byte can be read, and what follows it cannot.
     lab.rule("read", path="blobs", skip=1)
@@ -167,7 +167,7 @@ def test_a_read_that_fails_in_the_middle_ends_the_answer_and_is_looked_into(lab,
     assert lab.read(keys["read", "large"]) == body
 
 
-def test_a_missing_file_is_an_error(lab, keys):
+def test_missing_body_file_returns_500(lab, keys):
     (body,) = lab.allowed[keys["read", "large"]]
     name = hashlib.sha256(body).hexdigest()
     path = lab.node.directory / "blobs" / name[:2] / name
@@ -177,7 +177,7 @@ def test_a_missing_file_is_an_error(lab, keys):
     assert lab.read(keys["read", "large"]) == body
 
 
-def test_a_rotten_database_is_an_error_and_no_wrong_answer(lab, keys):
+def test_corrupt_database_returns_500_instead_of_wrong_data(lab, keys):
     lab.node.stop()
     path = lab.node.directory / DATABASE
     with contextlib.closing(sqlite3.connect(path)) as database:
@@ -199,7 +199,7 @@ def test_a_rotten_database_is_an_error_and_no_wrong_answer(lab, keys):
     lab.check()
 
 
-def test_all_of_it_is_sound_after_a_kill(lab):
+def test_data_is_intact_after_disk_faults_and_kill(lab):
     lab.node.kill()
     lab.node.wait_dead()
     Audit(lab.node).check()

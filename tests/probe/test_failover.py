@@ -124,7 +124,7 @@ def fail_over_during_a_cut(sites):
 @pytest.mark.parametrize(
     ("east_nodes", "mode"), [(1, "async"), pytest.param(2, "async", marks=pytest.mark.slow)]
 )
-def test_failover_drill_and_return_lose_nothing(sites):
+def test_failover_drill_and_failback_lose_nothing(sites):
     cluster, east, west = sites.cluster, sites.east, sites.west
     fail_over_during_a_cut(sites)
     sites.cut(is_cut=False)
@@ -151,7 +151,7 @@ def test_failover_drill_and_return_lose_nothing(sites):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("east_nodes", "mode"), [(3, "quorum")])
-def test_a_planned_failover_drains_every_node_and_outlasts_restarts_at_both_sites(sites):
+def test_planned_failover_drains_every_node_and_survives_restarts(sites):
     cluster, west = sites.cluster, sites.west
     with sites.writing(sites.east, sites.east_2):
         cluster.api(west, "POST", "/api/failover/promote", {"region": WEST})

@@ -88,7 +88,7 @@ def sizes_on(node, keys, *, further_bytes=0):
         return [size for (size,) in index.execute(found, keys)]
 
 
-def test_a_rotten_entry_is_never_served_and_comes_back_from_another_node(cluster, east, bucket):
+def test_corrupt_entry_is_never_served_and_is_repaired_from_peer(cluster, east, bucket):
     bodies = {f"rotten/{number}": body_of(number, OBJECT_BYTES) for number in range(3)}
     put_many(cluster.s3(east[0]), bucket, bodies)
     s3, keys = cluster.s3(east[1]), sorted(bodies)
@@ -103,7 +103,7 @@ def test_a_rotten_entry_is_never_served_and_comes_back_from_another_node(cluster
     assert sizes_on(east[1], keys) == [OBJECT_BYTES] * 3
 
 
-def test_a_killed_node_fails_no_write_and_catches_up(cluster, east, bucket):
+def test_killed_node_fails_no_write_and_catches_up(cluster, east, bucket):
     victim, others = east[2], east[:2]
     clients = [cluster.s3(others[number % 2]) for number in range(CLIENTS)]
     with Writers(clients, bucket) as writers:
@@ -125,7 +125,7 @@ def test_a_killed_node_fails_no_write_and_catches_up(cluster, east, bucket):
 
 
 @pytest.mark.needs("redis-server")
-def test_a_killed_broker_comes_back_and_nothing_is_lost(cluster, east, bucket):
+def test_killed_broker_comes_back_and_nothing_is_lost(cluster, east, bucket):
     node_id = east[0]["node_id"]
     clients = [cluster.s3(east[0]) for _ in range(4)]
     with Writers(clients, bucket) as writers:
@@ -143,7 +143,7 @@ def test_a_killed_broker_comes_back_and_nothing_is_lost(cluster, east, bucket):
         wait_for_bodies(cluster.s3(node), bucket, writers.acknowledged, 60, node["node_id"])
 
 
-def test_a_killed_worker_delays_but_loses_nothing(cluster, east, west, bucket):
+def test_killed_worker_delays_but_loses_nothing(cluster, east, west, bucket):
     node_id = east[0]["node_id"]
     rule = {"name": f"{bucket}-west", "bucket": bucket, "region": "eu-west-1"}
     cluster.api(east[0], "POST", "/api/rules/", rule)
@@ -161,7 +161,7 @@ def test_a_killed_worker_delays_but_loses_nothing(cluster, east, west, bucket):
         wait_for_bodies(cluster.s3(node), bucket, bodies, 60, node["node_id"])
 
 
-def test_two_workers_of_one_node_do_nothing_twice(cluster, east, west, bucket):
+def test_two_workers_on_one_node_do_not_duplicate_work(cluster, east, west, bucket):
     node = east[0]
     s3 = cluster.s3(node)
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -201,7 +201,7 @@ def start_worker(cluster, node_id):
     return process
 
 
-def test_a_majority_that_is_gone_refuses_writes_and_serves_reads(cluster, east, bucket):
+def test_without_majority_writes_are_refused_and_reads_served(cluster, east, bucket):
     s3 = cluster.s3(east[0])
     s3.put_object(Bucket=bucket, Key="before", Body=b"kept")
     for node in east[1:]:
@@ -212,9 +212,7 @@ def test_a_majority_that_is_gone_refuses_writes_and_serves_reads(cluster, east, 
     assert read(s3, bucket, "before") == b"kept"
 
 
-def test_what_a_majority_confirmed_reaches_the_rest_although_its_origin_is_gone(
-    cluster, east, bucket
-):
+def test_quorum_write_reaches_all_nodes_after_origin_dies(cluster, east, bucket):
     origin, _, third = east
     cluster.command("pause", "--node", third["node_id"])
     cluster.s3(origin).put_object(Bucket=bucket, Key="confirmed", Body=b"by two of three")

@@ -15,7 +15,7 @@ from tests.probe.test_clients import AwsCli, Rclone, S3cmd
 SECONDS = 60
 
 
-def test_real_clients_download_the_past_and_a_command_restores_it(sites, tmp_path):
+def test_deleted_versions_can_be_downloaded_and_restored(sites, tmp_path):
     us, eu, report = sites.s3(sites.us), sites.s3(sites.eu2), sites.cluster.report
     env = {"RS3GW_URL": sites.eu["s3_url"], "RS3GW_TOKEN_FILE": str(tmp_path / "token")}
 

@@ -31,12 +31,12 @@ def _core_share(processes):
     return (used_seconds() - before) / (time.monotonic() - started)
 
 
-def test_the_demo_is_ready_soon(cluster, record_property):
+def test_demo_starts_within_time_limit(cluster, record_property):
     record_property("ready_seconds", round(cluster.ready_seconds, 1))
     assert cluster.ready_seconds < READY_SECONDS_MAX * patience()
 
 
-def test_an_idle_node_is_small(cluster, record_property):
+def test_idle_node_stays_within_memory_limit(cluster, record_property):
     for node in cluster.nodes:
         assert node["state"] == "running"
         # Memory that several processes share counts for each with its part.
@@ -46,7 +46,7 @@ def test_an_idle_node_is_small(cluster, record_property):
         assert taken < NODE_BYTES_MAX + further * FURTHER_WEB_PROCESS_BYTES_MAX
 
 
-def test_an_idle_demo_leaves_the_processor_alone(cluster, record_property):
+def test_idle_demo_uses_little_cpu(cluster, record_property):
     processes = [process for node in cluster.nodes for process in _processes(node)]
     shares = []
 

@@ -55,7 +55,7 @@ def client(url, secret, region):
     )
 
 
-def test_a_container_is_a_whole_node_with_what_its_environment_names(container, tmp_path):
+def test_container_runs_full_node_configured_by_environment(container, tmp_path):
     (tmp_path / "secret").write_text(SECRET + "\n")
     (tmp_path / "secret").chmod(0o444)
     settings = {
@@ -79,7 +79,7 @@ def test_a_container_is_a_whole_node_with_what_its_environment_names(container, 
     assert f"the access key {KEY} keeps its original secret" in log.read_text()
 
 
-def test_a_container_that_still_starts_stops_at_once(tmp_path):
+def test_container_stops_promptly_during_startup(tmp_path):
     volume = tmp_path / "volume"
     volume.mkdir()
     address = f"127.0.0.1:{free_base_port(1)}"
@@ -91,7 +91,7 @@ def test_a_container_that_still_starts_stops_at_once(tmp_path):
     assert "serving on" not in (tmp_path / "log").read_text()
 
 
-def test_a_container_says_what_is_wrong_with_its_environment(container):
+def test_container_reports_invalid_environment(container):
     process, _, log, _ = container(RS3GW_INIT_BUCKETS="photos,My Photos")
     assert process.wait(60) != 0
     assert "RS3GW_INIT_BUCKETS='My Photos' cannot be used" in log.read_text()

@@ -95,7 +95,7 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
     wait_until(lambda: not any(map(is_running, children)), seconds=10, what="the end of the node")
 
 
-def test_a_demo_of_two_regions_starts_in_an_empty_folder(run):
+def test_demo_of_two_regions_starts_in_an_empty_folder(run):
     process, folder, _ = run("demo", "--base-port", str(free_base_port(8)))
     log = folder / "log"
 
@@ -110,7 +110,7 @@ def test_a_demo_of_two_regions_starts_in_an_empty_folder(run):
         assert process.wait(60) == 0
 
 
-def test_a_demo_ends_when_another_terminal_stops_it(run, tmp_path):
+def test_demo_ends_when_another_terminal_stops_it(run, tmp_path):
     where = ("--dir", str(tmp_path / "demo"))
     port = str(free_base_port(1))
     process, folder, _ = run("devcluster", "up", *where, "--topology", "a:1", "--base-port", port)
@@ -123,14 +123,14 @@ def test_a_demo_ends_when_another_terminal_stops_it(run, tmp_path):
     assert "The cluster was stopped." in log.read_text()
 
 
-def test_the_command_helps_where_there_is_no_node(run):
+def test_help_works_without_configured_node(run):
     process, folder, _ = run("help")
     assert process.wait(60) == 0
     assert "devcluster" in (folder / "log").read_text()
     assert not (folder / "data").exists()
 
 
-def test_it_knows_from_which_commit_it_was_built(run):
+def test_version_includes_build_commit(run):
     asked = ["git", "-C", str(ROOT), "rev-parse", "--short=9", "HEAD"]
     head = subprocess.run(asked, capture_output=True, text=True, check=True).stdout.strip()
     process, folder, _ = run("version")
@@ -138,7 +138,7 @@ def test_it_knows_from_which_commit_it_was_built(run):
     assert (folder / "log").read_text() == f"{VERSION} ({head})\n"
 
 
-def test_a_command_that_needs_a_node_says_so_where_there_is_none(run):
+def test_command_reports_missing_node_configuration(run):
     process, folder, _ = run("cluster_status")
     assert process.wait(60) != 0
     assert "RS3GW_SECRET_KEY" in (folder / "log").read_text().splitlines()[-1]

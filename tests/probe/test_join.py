@@ -104,7 +104,7 @@ def buckets_on(region, new):
     return [bucket["Name"] for bucket in region.s3(new.node).list_buckets()["Buckets"]]
 
 
-def test_a_node_without_the_secret_joins_with_a_token_that_an_operator_approves(region):
+def test_node_without_secret_joins_with_approved_token(region):
     first, second = region.nodes
     region.s3(first).create_bucket(Bucket="photos")
     made = region.api(first, "POST", "/api/cluster/join-tokens", {})
@@ -157,7 +157,7 @@ def test_a_node_without_the_secret_joins_with_a_token_that_an_operator_approves(
     assert json.loads((thief.directory / "identity.json").read_text())["node_id"] == "thief"
 
 
-def test_a_node_that_joins_does_as_its_region_does_also_after_a_lost_disk(region):
+def test_joined_node_adopts_region_settings_even_after_disk_loss(region):
     first = region.nodes[0]
     region.s3(first).create_bucket(Bucket="photos")
     keys = keys_of(region)
@@ -183,7 +183,7 @@ def test_a_node_that_joins_does_as_its_region_does_also_after_a_lost_disk(region
         new.stop()
 
 
-def test_of_two_nodes_that_come_to_two_members_at_once_one_gets_in(region):
+def test_concurrent_joins_with_one_token_admit_one_node(region):
     first = region.nodes[0]
     for number in range(ROUNDS):
         wish = {"is_preapproved": True}

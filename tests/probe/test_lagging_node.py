@@ -27,7 +27,7 @@ def asks(cluster, node):
     return questions(cluster, node) > before
 
 
-def test_a_node_finds_what_was_written_while_it_was_away_or_cut_off(pair):
+def test_lagging_node_reads_missed_writes_from_peers(pair):
     first, second = pair.nodes
     pair.kill(second["node_id"])
     writer = pair.s3(first)

@@ -13,7 +13,7 @@ def lines_with(cluster, text):
     return sorted((json.loads(line) for line in found), key=lambda line: line["time"])
 
 
-def test_a_write_is_followed_to_another_node_and_another_region(cluster, east, west, bucket):
+def test_logs_trace_write_across_nodes_and_regions(cluster, east, west, bucket):
     rule = {"name": f"{bucket}-logs", "bucket": bucket, "region": "eu-west-1"}
     cluster.api(east[0], "POST", "/api/rules/", rule)
     answer = cluster.s3(east[0]).put_object(Bucket=bucket, Key="päge", Body=b"1")

@@ -46,7 +46,7 @@ rb new/daily-locked | Removed
 """
 
 
-def test_daily_commands_of_mc(cluster, east, tmp_path):
+def test_common_mc_commands_work(cluster, east, tmp_path):
     keys = cluster.report["access_key"], cluster.report["secret_key"]
     mc = Mc(tmp_path, "new", east[0]["s3_url"], *keys)
     (tmp_path / "files").mkdir()

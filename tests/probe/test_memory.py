@@ -129,7 +129,7 @@ def _client(cluster, node):
     return cluster.s3(node, read_timeout=SYNC_SECONDS)
 
 
-def test_an_object_in_one_request_passes_through(small_nodes):
+def test_single_put_and_get_use_bounded_memory(small_nodes):
     body = _generated()
     first, second = small_nodes.nodes
     _client(small_nodes, first).put_object(Bucket="large", Key="one", Body=body)
@@ -140,7 +140,7 @@ def test_an_object_in_one_request_passes_through(small_nodes):
         assert _digest_of(answer["Body"]) == wanted
 
 
-def test_an_object_in_parts_passes_through(small_nodes):
+def test_multipart_upload_uses_bounded_memory(small_nodes):
     wanted = _digest_of(_generated())
     first, second = small_nodes.nodes
     client = _client(small_nodes, first)
@@ -151,7 +151,7 @@ def test_an_object_in_parts_passes_through(small_nodes):
         assert _digest_of(answer["Body"]) == wanted
 
 
-def test_a_copy_passes_through(small_nodes):
+def test_copy_uses_bounded_memory(small_nodes):
     first, second = small_nodes.nodes
     client = _client(small_nodes, second)
     client.copy_object(Bucket="large", Key="copy", CopySource="large/one")
@@ -162,7 +162,7 @@ def test_a_copy_passes_through(small_nodes):
     answer["Body"].close()
 
 
-def test_many_at_once_pass_through(busy_nodes):
+def test_concurrent_transfers_use_bounded_memory(busy_nodes):
     data = os.urandom(MANY_BYTES)
     first = busy_nodes.nodes[0]
     client = busy_nodes.s3(first, read_timeout=SYNC_SECONDS, max_pool_connections=MANY_CLIENTS)

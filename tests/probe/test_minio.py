@@ -77,7 +77,7 @@ def minio():
 
 
 @pytest.mark.slow
-def test_applications_move_with_their_keys_under_load_and_lose_nothing(two, minio):
+def test_migration_under_load_keeps_access_keys_and_data(two, minio):
     first, old, stop = two.nodes[0], minio.client("app"), threading.Event()
     new = [two.client_with(node, "app", SECRET_KEY) for node in two.nodes]
     early, late = ([Application(old, one, name) for one in BUCKETS] for name in ("early/", "late/"))

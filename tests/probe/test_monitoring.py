@@ -15,14 +15,14 @@ def promtool(*arguments):
     return done.returncode, done.stdout + done.stderr
 
 
-def test_alerts_fire_for_what_breaks_and_for_nothing_else():
+def test_alerts_fire_only_for_matching_faults():
     assert promtool("check", "rules", RULES)[0] == 0
     status, said = promtool("test", "rules", RULES.with_name("alerts.test.yml"))
 
     assert status == 0, said
 
 
-def test_every_expression_of_the_dashboards_can_be_asked(tmp_path):
+def test_dashboard_queries_are_valid(tmp_path):
     rules = [
         {"record": f"panel:{number}", "expr": expression}
         for number, expression in enumerate(dashboard_expressions())

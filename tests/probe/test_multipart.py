@@ -63,7 +63,7 @@ def test_parts_on_three_nodes_become_one_object(cluster, east, bucket):
         assert _code(s3.upload_part, **here, PartNumber=1, Body=b"late") == "NoSuchUpload"
 
 
-def test_the_condition_of_an_upload_holds_on_the_node_that_completes_it(cluster, east, bucket):
+def test_completing_node_enforces_upload_precondition(cluster, east, bucket):
     first, second, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     here = {"Bucket": bucket, "Key": "only once"}
@@ -82,7 +82,7 @@ def test_the_condition_of_an_upload_holds_on_the_node_that_completes_it(cluster,
     second.abort_multipart_upload(**upload)
 
 
-def test_an_upload_is_aborted_from_another_node(cluster, east, bucket):
+def test_upload_is_aborted_from_another_node(cluster, east, bucket):
     first, second, third = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     here = {"Bucket": bucket, "Key": "given up"}
@@ -94,7 +94,7 @@ def test_an_upload_is_aborted_from_another_node(cluster, east, bucket):
         assert _code(s3.upload_part, **here, PartNumber=2, Body=b"y") == "NoSuchUpload"
 
 
-def test_a_part_on_a_node_that_is_down_is_waited_for(cluster, east, bucket):
+def test_completion_returns_503_while_node_with_part_is_down(cluster, east, bucket):
     first, _, third = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     here = {"Bucket": bucket, "Key": "waits"}
@@ -120,7 +120,7 @@ def test_a_part_on_a_node_that_is_down_is_waited_for(cluster, east, bucket):
     assert read(first, bucket, "waits") == body
 
 
-def test_lists_are_those_of_all_nodes(cluster, east, bucket):
+def test_upload_listing_covers_all_nodes(cluster, east, bucket):
     clients = [cluster.s3(node) for node in east]
     _wait_for_bucket(cluster, east, bucket)
     keys = ["a/1", "a/2", "b", "b", "c/1", "d"]
@@ -169,7 +169,7 @@ def test_completing_at_all_nodes_at_once_makes_one_object(cluster, east, bucket)
         assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
 
 
-def test_an_upload_whose_node_is_down_is_not_denied(cluster, east, bucket):
+def test_upload_on_failed_node_returns_503_not_404(cluster, east, bucket):
     first, second, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     here = {"Bucket": bucket, "Key": "unheard of"}
@@ -193,7 +193,7 @@ def _try(call, **arguments):
         return None
 
 
-def test_a_node_that_was_away_hears_that_an_upload_is_over(cluster, east, bucket):
+def test_returning_node_learns_that_upload_was_completed(cluster, east, bucket):
     first, second, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     here = {"Bucket": bucket, "Key": "over"}

@@ -34,7 +34,7 @@ def nodes(region):
     region.wait_healthy()
 
 
-def test_a_rolling_restart_fails_no_request(region, nodes):
+def test_rolling_restart_fails_no_request(region, nodes):
     region.s3(nodes[0]).create_bucket(Bucket="rolling")
     keys = region.report["access_key"], region.report["secret_key"]
     with Balancer(nodes) as balancer:
@@ -50,7 +50,7 @@ def test_a_rolling_restart_fails_no_request(region, nodes):
         wait_for_bodies(region.s3(node), "rolling", writers.acknowledged, 60, node["node_id"])
 
 
-def test_a_node_that_is_asked_to_stop_is_unready_first_and_serves_on(region, nodes):
+def test_stopping_node_reports_unready_while_still_serving(region, nodes):
     node = nodes[2]
     web = region.status_of(node["node_id"])["pids"]["web"]
     os.kill(web, signal.SIGTERM)
@@ -62,7 +62,7 @@ def test_a_node_that_is_asked_to_stop_is_unready_first_and_serves_on(region, nod
     wait_until(lambda: not is_running(web), 15, "the web process ends")
 
 
-def test_a_second_signal_stops_at_once(region, nodes):
+def test_second_signal_stops_at_once(region, nodes):
     pid = region.status_of(nodes[2]["node_id"])["pids"]["web"]
     started = time.monotonic()
     os.kill(pid, signal.SIGTERM)
@@ -84,7 +84,7 @@ def _unready(node):
     return (answer.status_code, answer.text) if answer.status_code == 503 else None
 
 
-def test_a_node_with_an_empty_disk_is_filled_before_it_counts(region, nodes):
+def test_node_with_an_empty_disk_is_filled_before_it_counts(region, nodes):
     other, victim = nodes[0], nodes[2]
     region.s3(other).create_bucket(Bucket="replaced")
     bodies = {f"{i:02}": body_of(f"replaced {i}", LARGE_BYTES) for i in range(20)}
@@ -103,7 +103,7 @@ def test_a_node_with_an_empty_disk_is_filled_before_it_counts(region, nodes):
     assert _member_ids(region, other) == {node["node_id"] for node in nodes}
 
 
-def test_an_old_copy_of_the_data_is_noticed_and_loses_nothing(region, nodes):
+def test_stale_data_directory_is_detected_without_data_loss(region, nodes):
     other, victim = nodes[0], nodes[2]
     bucket, node_id, home = "restored", victim["node_id"], Path(victim["data_dir"])
     region.s3(victim).create_bucket(Bucket=bucket)
@@ -131,7 +131,7 @@ def test_an_old_copy_of_the_data_is_noticed_and_loses_nothing(region, nodes):
     assert region.api(other, "GET", "/api/cluster/replication")["stats"]["events_parked"] == 0
 
 
-def test_a_node_that_is_restored_from_a_backup_finds_its_place(region, nodes):
+def test_node_restored_from_backup_rejoins_and_catches_up(region, nodes):
     other, victim = nodes[0], nodes[2]
     node_id, home = victim["node_id"], Path(victim["data_dir"])
     region.s3(victim).create_bucket(Bucket="backed-up")
@@ -159,7 +159,7 @@ def test_a_node_that_is_restored_from_a_backup_finds_its_place(region, nodes):
     assert region.api(other, "GET", "/api/cluster/replication")["stats"]["events_parked"] == 0
 
 
-def test_a_removed_node_takes_no_writes_until_it_joins_and_brings_what_it_had(region, nodes):
+def test_removed_node_refuses_writes_and_rejoins_with_its_data(region, nodes):
     other, victim = nodes[0], nodes[2]
     node_id = victim["node_id"]
     region.s3(other).create_bucket(Bucket="removed")
@@ -195,7 +195,7 @@ def test_a_removed_node_takes_no_writes_until_it_joins_and_brings_what_it_had(re
         wait_for_bodies(region.s3(node), "removed", bodies, 30, node["node_id"])
 
 
-def test_a_set_is_whole_after_a_member_left_came_back_and_was_replaced(region, nodes):
+def test_no_write_is_lost_across_leave_rejoin_and_disk_replacement(region, nodes):
     others, mover = nodes[:2], nodes[2]
     node_id = mover["node_id"]
     region.s3(others[0]).create_bucket(Bucket="set")

@@ -63,7 +63,7 @@ def test_mc_adds_lists_and_removes_rules(cluster, east, bucket, hook, tmp_path):
     assert arn not in mc("ls")
 
 
-def test_the_command_line_changes_a_target(cluster, east, bucket, hook):
+def test_command_line_changes_a_target(cluster, east, bucket, hook):
     login = {"username": cluster.report["admin_user"], "password": cluster.report["admin_password"]}
     token = requests.post(f"{east[0]['s3_url']}/api/token/", json=login, timeout=60).json()["token"]
     env = os.environ | {"RS3GW_URL": east[0]["s3_url"], "RS3GW_TOKEN": token}
@@ -93,7 +93,7 @@ def test_each_region_reports_a_copied_object_once(cluster, east, west, bucket, h
         S3RecordModel.model_validate(record)
 
 
-def test_events_come_once_and_in_order_although_their_node_dies(cluster, east, bucket, hook):
+def test_events_arrive_once_in_order_despite_node_crash(cluster, east, bucket, hook):
     clients = [cluster.s3(node) for node in east]
     subscribe(clients[0], rule(bucket), bucket=bucket)
 
@@ -117,7 +117,7 @@ def test_events_come_once_and_in_order_although_their_node_dies(cluster, east, b
 
 
 @pytest.mark.slow
-def test_writes_that_were_not_copied_keep_their_order_and_outlive_a_leave(clusters):
+def test_events_of_unreplicated_writes_keep_order_and_survive_leave(clusters):
     cluster = clusters.get(topology="us-east-1:2", mode="async")
     cluster.wait_healthy()
     nodes = first, second = cluster.in_region("us-east-1")

@@ -95,7 +95,7 @@ def behind(sites):
     return us, eu
 
 
-def test_what_has_not_arrived_is_read_from_the_other_region(sites, behind):
+def test_unreplicated_object_is_read_from_other_region(sites, behind):
     us, eu = behind
     body, there = body_of(1, 9 * MIB), {"Bucket": "copy", "Key": "in/new"}
     old = us.put_object(Bucket="origin", Key="out/new", Body=b"old")["VersionId"]
@@ -140,7 +140,7 @@ def test_multipart_objects_are_read_through(behind, kind):
         assert found["Body"].read() == expected
 
 
-def test_filters_and_permissions_hold(sites, behind):
+def test_read_through_respects_filters_and_permissions(sites, behind):
     us, eu = behind
     for key, tags in (("out/secret", "secret=yes"), ("in/x", ""), ("out/a", "a=b"), ("out/b", "")):
         us.put_object(Bucket="origin", Key=key, Body=b"data", Tagging=tags)
@@ -168,7 +168,7 @@ def test_deleted_objects_stay_deleted(behind):
     assert [read(eu, "copy", f"in/{key}") for key in ("there", "here", "version")] == [None] * 3
 
 
-def test_a_rule_without_the_option_serves_nothing(sites, behind):
+def test_read_through_is_off_unless_rule_enables_it(sites, behind):
     us, eu = behind
     us.put_object(Bucket="origin", Key="out/late", Body=b"x")
     for is_on, body in ((False, None), (True, b"x")):
@@ -184,7 +184,7 @@ def photos(sites):
     copy(sites, sites.eu, sites.us, "photos")
 
 
-def test_a_read_does_not_loop_and_finds_what_was_written_again(sites, photos):
+def test_read_through_does_not_loop_and_finds_rewritten_object(sites, photos):
     us, eu = sites.s3(sites.us), sites.s3(sites.eu2)
     missing = answer(us.head_object, Bucket="photos", Key="again")
     assert (missing["status"], missing.get("x-rs3gw-unreachable")) == (404, None)
@@ -204,7 +204,7 @@ def test_a_read_does_not_loop_and_finds_what_was_written_again(sites, photos):
     wait_until(lambda: health(sites.us, "photos", "fresh").ok, SECONDS, "it has caught up")
 
 
-def test_the_recipes_follow_a_cut_a_fail_over_and_a_lost_site(sites, photos, tmp_path):
+def test_documented_proxy_setups_handle_partition_failover_and_site_loss(sites, photos, tmp_path):
     nodes = [sites.us, sites.eu]
     for node, other in zip(nodes, (EU, US), strict=True):
         sites.api(node, "PUT", f"/api/regions/{other}/shares/", {"shares": ["failover"]})

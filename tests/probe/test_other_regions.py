@@ -33,7 +33,7 @@ def replicate(s3, bucket):
     s3.put_bucket_replication(Bucket=bucket, ReplicationConfiguration=configuration)
 
 
-def test_a_status_is_pending_until_the_other_region_has_it(cluster, east, west, bucket):
+def test_replication_status_is_pending_until_replicated(cluster, east, west, bucket):
     clients = [cluster.s3(node) for node in east]
     s3 = clients[0]
     s3.put_object(Bucket=bucket, Key="before", Body=b"no rule yet")
@@ -66,9 +66,7 @@ def test_a_status_is_pending_until_the_other_region_has_it(cluster, east, west, 
     ]
 
 
-def test_an_archive_that_is_set_up_in_one_region_takes_the_writes_of_both(
-    cluster, east, west, bucket
-):
+def test_archive_configured_in_one_region_receives_writes_of_both(cluster, east, west, bucket):
     there, here = cluster.s3(west), cluster.s3(east[0])
     there.create_bucket(Bucket=bucket)
     shares = {"shares": ["regions", "rules"]}
@@ -100,9 +98,7 @@ def test_an_archive_that_is_set_up_in_one_region_takes_the_writes_of_both(
         cluster.api(node, "DELETE", "/api/regions/archive/")
 
 
-def test_a_bucket_that_is_deleted_leaves_its_copy_until_that_is_deleted_too(
-    cluster, east, west, bucket
-):
+def test_replica_bucket_survives_deletion_of_source_bucket(cluster, east, west, bucket):
     here, there = cluster.s3(east[0]), cluster.s3(west)
     replicate(here, bucket)
     version = here.put_object(Bucket=bucket, Key="a", Body=b"one")["VersionId"]

@@ -74,7 +74,7 @@ class Flood:
         connection.close()
 
 
-def test_four_times_the_load_is_answered_or_turned_away_and_passes(pair):
+def test_fourfold_overload_returns_200_or_503_and_recovers(pair):
     first = pair.nodes[0]
     s3 = pair.s3(first, signature_version="s3v4")
     s3.create_bucket(Bucket="flood")
@@ -110,7 +110,7 @@ def link_state(pair, node, destination):
     )
 
 
-def test_a_peer_that_stands_still_is_left_alone_and_catches_up(pair):
+def test_frozen_peer_is_skipped_and_catches_up(pair):
     first, second = pair.nodes
     name = second["node_id"]
     s3 = pair.s3(first)
@@ -133,7 +133,7 @@ def test_a_peer_that_stands_still_is_left_alone_and_catches_up(pair):
     assert time.monotonic() - resumed < 30
 
 
-def test_a_long_backlog_arrives_and_fails_nobody(pair):
+def test_large_backlog_drains_without_failures(pair):
     first, second = pair.nodes
     s3 = pair.s3(first)
     s3.create_bucket(Bucket="backlog")

@@ -133,7 +133,7 @@ def test_keys_and_metadata_arrive_as_they_were_signed(s3, bucket, proxy):
     assert len(list_all(s3, bucket, "long/")) == 100
 
 
-def test_links_and_buckets_with_names_of_their_own_work(region, s3, bucket, proxy):
+def test_presigned_virtual_hosted_urls_work(region, s3, bucket, proxy):
     named = {"Bucket": bucket, "Key": f"a b/c+{proxy.name}"}
     put = s3_of(region, proxy, style="virtual").generate_presigned_url("put_object", Params=named)
     assert put.startswith(f"https://{bucket}.{DOMAIN}:")
@@ -143,7 +143,7 @@ def test_links_and_buckets_with_names_of_their_own_work(region, s3, bucket, prox
 
 
 @pytest.mark.parametrize("framing", ["content-length", "transfer-encoding"])
-def test_signed_pieces_and_their_trailers_pass(region, s3, bucket, proxy, framing):
+def test_signed_chunks_and_trailers_pass_through(region, s3, bucket, proxy, framing):
     payload = body_of("pieces", 2 * MIB)
     headers = {
         "content-encoding": "aws-chunked",
@@ -174,7 +174,7 @@ def test_large_bodies_pass_in_both_directions(s3, bucket, proxy):
     assert part == body[9 * MIB : 11 * MIB + 1]
 
 
-def test_an_upload_reaches_the_node_while_it_is_sent(region, proxy):
+def test_proxy_does_not_buffer_uploads(region, proxy):
     """A proxy that first takes a whole body could not tell yet that it is refused."""
     request = sign(region, proxy, "PUT", "/no-such-bucket/key")
     connection = connect(proxy)
@@ -198,7 +198,7 @@ def test_an_upload_reaches_the_node_while_it_is_sent(region, proxy):
         connection.close()
 
 
-def test_people_log_in_to_the_admin(region, proxy):
+def test_admin_login_works_through_proxy(region, proxy):
     browser = requests.Session()
     sent = browser.get(f"{proxy.plain_url}/admin/", allow_redirects=False, timeout=90)
     assert sent.status_code in (301, 302, 307, 308)
@@ -224,7 +224,7 @@ def test_people_log_in_to_the_admin(region, proxy):
     assert all(cookie.secure for cookie in browser.cookies)
 
 
-def test_policies_know_where_a_client_is(region, s3, bucket, proxy):
+def test_policies_see_real_client_address(region, s3, bucket, proxy):
     key = f"address-{proxy.name}"
     s3.put_object(Bucket=bucket, Key=key, Body=b"near")
     statement = {
@@ -286,7 +286,7 @@ def pretended(name, *, are_dying):
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_what_a_node_may_have_done_is_not_sent_again(name):
+def test_proxy_does_not_retry_possibly_executed_request(name):
     # nginx repeats what it could read as a whole before it sent it.
     sizes = [MIB] if name == "nginx" else [10, MIB]
     sent = [(method, size) for size in sizes for method in ("PUT", "POST")]
@@ -297,7 +297,7 @@ def test_what_a_node_may_have_done_is_not_sent_again(name):
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_what_a_node_did_not_take_goes_to_another(name):
+def test_proxy_retries_unaccepted_request_on_another_node(name):
     with pretended(name, are_dying=False) as (proxy, servers, taken):
         servers[0].shutdown()
         servers[0].server_close()

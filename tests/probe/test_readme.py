@@ -61,7 +61,7 @@ def test_writes_keep_arriving_from_the_other_region(demo):
     wait_for_a_write(demo, demo.node("us-east-1-1"), "sample-orders")
 
 
-def test_the_printed_line_makes_management_commands_work(demo):
+def test_printed_activation_line_enables_management_commands(demo):
     [line] = re.findall(r"^ +(source .*)$", demo.output, re.MULTILINE)
     assert "3 of 3 nodes are healthy" in demo.shell(f"{line}\nrs3gw cluster_status")
 
@@ -71,7 +71,7 @@ def test_only_the_owner_can_read_scripts_and_secrets(demo):
     assert {file.stat().st_mode & 0o077 for file in files} == {0}
 
 
-def test_the_commands_of_the_readme_work_as_written(demo):
+def test_commands_of_the_readme_work_as_written(demo):
     section = README.read_text().split("## Run it")[1].split("\n## ")[0]
     start, *blocks = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     assert start.startswith("make run")
@@ -95,7 +95,7 @@ def test_the_commands_of_the_readme_work_as_written(demo):
 
 
 @pytest.mark.long
-def test_a_drill_passes(demo):
+def test_drill_passes(demo):
     assert "passed" in demo.shell("source .demo/activate\nrs3gw drill")
 
 
@@ -106,7 +106,7 @@ def test_writes_continue_without_the_first_node(demo):
 
 
 @pytest.mark.long
-def test_the_demo_stops_and_starts_again_with_the_changes_of_its_user(demo):
+def test_demo_restart_keeps_user_changes(demo):
     node = demo.node("us-east-1-2")
     demo.s3(node).delete_object(Bucket="sample-documents", Key="welcome.txt")
     assert demo.interrupt() == 0

@@ -40,7 +40,7 @@ def test_nodes_on_postgresql_replicate_and_come_back(clusters):
     assert one.list_objects_v2(Bucket="photos")["KeyCount"] == 1
 
 
-def test_a_worker_takes_its_work_from_a_redis_of_ones_own():
+def test_worker_uses_external_redis():
     redis = RedisServer()
     redis.start()
     directory = tempfile.mkdtemp(prefix="rs3gw-worker-")
@@ -65,7 +65,7 @@ def test_a_worker_takes_its_work_from_a_redis_of_ones_own():
         redis.stop()
 
 
-def test_a_database_without_free_connections_is_a_503_and_no_wrong_answer(tmp_path):
+def test_exhausted_database_connections_return_503(tmp_path):
     server = PostgresServer()
     server.start()
     node = CrashNode(tmp_path, database_url=server.url)

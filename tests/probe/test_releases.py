@@ -167,7 +167,7 @@ def region(request, clusters, tmp_path):
         yield found
 
 
-def test_a_region_in_use_is_upgraded_without_a_failed_request(region):
+def test_live_region_upgrades_without_failed_requests(region):
     east = region.in_region("us-east-1")
     s3 = region.s3(east[0])
     keys_of_reader = fill(region, east[0], s3)
@@ -345,7 +345,7 @@ def test_paired_regions_keep_copying_for_all_accounts_during_an_upgrade(clusters
 
 
 @pytest.mark.slow
-def test_people_schedules_and_pauses_do_no_harm_beside_an_older_node(clusters, tmp_path):
+def test_users_schedules_and_pauses_are_safe_with_older_node(clusters, tmp_path):
     clusters.end()
     manage = code_of(RELEASED, tmp_path / "code")
     with DevCluster(topology="us-east-1:2", manage=manage) as region:

@@ -40,7 +40,7 @@ def laptop(tmp_path):
     return run
 
 
-def test_a_person_logs_in_and_asks_a_node_from_elsewhere(cluster, east, laptop, tmp_path):
+def test_cli_logs_in_and_queries_remote_node(cluster, east, laptop, tmp_path):
     env = {"RS3GW_URL": east[0]["s3_url"], "RS3GW_TOKEN_FILE": str(tmp_path / "token")}
     user, password = cluster.report["admin_user"], cluster.report["admin_password"]
     login = laptop(f"rs3gw login --user {user} <<< '{password}'", **env)
@@ -72,16 +72,16 @@ echo "${{COMPREPLY[@]}}"
 """
 
 
-def test_bash_completes_commands_of_nodes_elsewhere_and_of_this_machine(laptop):
+def test_bash_completes_remote_and_local_commands(laptop):
     assert laptop(COMPLETE_IN_BASH.format(word="bu")).stdout == "buckets\n"
     assert laptop(COMPLETE_IN_BASH.format(word="devc")).stdout == "devcluster\n"
 
 
-def test_fish_completes_steps(laptop):
+def test_fish_completes_subcommands(laptop):
     line = "rs3gw completion fish | source; complete -C 'rs3gw rules pa'"
     assert laptop(line, shell="fish").stdout.split()[0] == "pause"
 
 
-def test_zsh_takes_the_completion(laptop):
+def test_zsh_loads_completion(laptop):
     line = "autoload -U compinit; compinit -D; source <(rs3gw completion zsh); print $_comps[rs3gw]"
     assert laptop(line, shell="zsh").stdout == "_rs3gw_completion\n"

@@ -21,7 +21,7 @@ def _add_rule(cluster, node, bucket):
     )
 
 
-def test_a_thousand_small_objects_and_a_large_one_arrive_everywhere(cluster, east, west, bucket):
+def test_thousand_small_objects_and_a_large_one_arrive_everywhere(cluster, east, west, bucket):
     first = cluster.s3(east[0])
     bodies = {f"small/{i:04}": body_of(f"{bucket}-{i}", SMALL_BYTES) for i in range(SMALL_OBJECTS)}
     large = body_of(f"{bucket}-large", LARGE_BYTES)
@@ -52,7 +52,7 @@ def test_another_node_soon_reads_a_write(cluster, east, bucket):
         assert waited_seconds < SOON_SECONDS * patience(), "others are slow to see it"
 
 
-def test_an_overwrite_and_a_delete_arrive_everywhere(cluster, east, west, bucket):
+def test_overwrite_and_a_delete_arrive_everywhere(cluster, east, west, bucket):
     first, third = cluster.s3(east[0]), cluster.s3(east[2])
     _add_rule(cluster, east[0], bucket)
     for key in ("kept", "changed", "gone"):
@@ -70,14 +70,14 @@ def test_an_overwrite_and_a_delete_arrive_everywhere(cluster, east, west, bucket
         assert read(s3, bucket, "kept") == b"kept 1"
 
 
-def test_a_rule_also_carries_what_was_there_before_it(cluster, east, west, bucket):
+def test_new_rule_replicates_existing_objects(cluster, east, west, bucket):
     cluster.s3(east[0]).put_object(Bucket=bucket, Key="before", Body=b"already here")
     _add_rule(cluster, east[0], bucket)
     s3 = cluster.s3(west)
     wait_until(lambda: read(s3, bucket, "before") == b"already here", 30, "the old object")
 
 
-def test_concurrent_writes_of_one_key_end_the_same_everywhere(cluster, east, bucket):
+def test_concurrent_writes_to_one_key_converge(cluster, east, bucket):
     clients = [cluster.s3(node) for node in east]
     for s3 in clients:
         wait_until(lambda s3=s3: read(s3, bucket, "none") is None, 10, "the bucket")
@@ -92,7 +92,7 @@ def test_concurrent_writes_of_one_key_end_the_same_everywhere(cluster, east, buc
     assert read(clients[0], bucket, "contested") == b"9 2"
 
 
-def test_nothing_is_left_waiting(cluster):
+def test_replication_queues_drain(cluster):
     for node in cluster.nodes:
         wait_until(
             lambda node=node: cluster.waiting_events(node) == 0, 60, f"{node['node_id']} is idle"

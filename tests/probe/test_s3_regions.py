@@ -44,7 +44,7 @@ def write_everywhere(cluster, nodes):
         thread.join()
 
 
-def test_nodes_that_write_the_same_keys_leave_the_newest_state_there(clusters):
+def test_concurrent_writers_leave_newest_state_at_s3_endpoint(clusters):
     cluster = clusters.get(mode="async", topology="us-east-1:2,eu-west-1:1")
     nodes = cluster.in_region("us-east-1")
     [other] = cluster.in_region("eu-west-1")

@@ -81,7 +81,7 @@ def minio():
         yield server
 
 
-def test_objects_move_are_read_copied_and_deleted(clusters, minio):  # noqa: PLR0915
+def test_transitioned_objects_can_be_read_copied_and_deleted(clusters, minio):  # noqa: PLR0915
     cluster = clusters.get(topology="us-east-1:2,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
     s3, other = site.clients
@@ -143,7 +143,7 @@ def test_objects_move_are_read_copied_and_deleted(clusters, minio):  # noqa: PLR
 
 
 @pytest.mark.slow
-def test_nodes_are_killed_and_replaced_and_objects_come_back(clusters, minio, laptop):  # noqa: F811
+def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio, laptop):  # noqa: F811
     slowly = {**QUICK, "RS3GW_HEAL_BYTES_PER_SECOND": "1000000"}
     cluster = clusters.get(topology="us-east-1:2", mode="async", settings=slowly)
     site = Site(cluster, minio)
@@ -192,7 +192,7 @@ def test_nodes_are_killed_and_replaced_and_objects_come_back(clusters, minio, la
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("total", "copies"), [(60, 1), (1030, 2)], ids=["one_copy", "two_pages"])
-def test_objects_outlast_a_frozen_mover(clusters, minio, total, copies):
+def test_objects_survive_node_freeze_during_transition(clusters, minio, total, copies):
     cluster = clusters.get(
         topology="us-east-1:2",
         mode="async",
@@ -228,7 +228,7 @@ def test_objects_outlast_a_frozen_mover(clusters, minio, total, copies):
 
 
 @pytest.mark.slow
-def test_other_features_read_moved_objects(clusters, minio):
+def test_other_features_read_transitioned_objects(clusters, minio):
     cluster = clusters.get(topology="us-east-1:1,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
     [s3], [node], bucket = site.clients, site.nodes, B["Bucket"]

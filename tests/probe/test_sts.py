@@ -140,7 +140,7 @@ def test_mc_uploads_in_signed_chunks(region, token_file, tmp_path):
     assert region.s3(second).get_object(Bucket="photos", Key="large")["Body"].read() == body
 
 
-def test_an_access_token_adds_the_claims_of_its_own_subject(region, provider):
+def test_access_token_adds_the_claims_of_its_own_subject(region, provider):
     asked = {
         "Action": "AssumeRoleWithWebIdentity",
         "WebIdentityToken": provider.tokens("8")["id_token"],

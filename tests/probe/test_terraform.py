@@ -98,14 +98,14 @@ def s3(cluster, east):
     return cluster.s3(east[0])
 
 
-def test_a_new_bucket_answers_that_nothing_is_set(s3, bucket):
+def test_new_bucket_reports_settings_as_unset(s3, bucket):
     codes = {call: code_of(getattr(s3, call), Bucket=bucket) for call in UNSET}
     assert codes == UNSET
     assert {call: said(getattr(s3, call)(Bucket=bucket)) for call in DEFAULTS} == DEFAULTS
 
 
 @pytest.mark.parametrize("name", SETTINGS)
-def test_a_setting_reads_back_as_it_was_put_until_it_is_deleted(s3, bucket, name):
+def test_setting_round_trips_until_deleted(s3, bucket, name):
     argument, document = SETTINGS[name]
     call = f"get_bucket_{name}"
     getattr(s3, f"put_bucket_{name}")(Bucket=bucket, **{argument: document})
@@ -116,7 +116,7 @@ def test_a_setting_reads_back_as_it_was_put_until_it_is_deleted(s3, bucket, name
     assert code_of(getattr(s3, call), Bucket=bucket) == UNSET[call]
 
 
-def test_public_access_and_versions_read_back_as_they_were_put(s3, bucket):
+def test_public_access_block_and_versioning_round_trip(s3, bucket):
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=PUBLIC)
     found = s3.get_public_access_block(Bucket=bucket)["PublicAccessBlockConfiguration"]
     assert found == PUBLIC
@@ -124,7 +124,7 @@ def test_public_access_and_versions_read_back_as_they_were_put(s3, bucket):
     assert said(s3.get_bucket_versioning(Bucket=bucket)) == {"Status": "Enabled"}
 
 
-def test_replication_reads_back_as_it_was_put(s3, bucket, west):
+def test_replication_configuration_round_trips(s3, bucket, west):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     rule = {
         "ID": "to-eu",
@@ -141,12 +141,12 @@ def test_replication_reads_back_as_it_was_put(s3, bucket, west):
     assert code_of(s3.get_bucket_replication, Bucket=bucket) == UNSET["get_bucket_replication"]
 
 
-def test_an_object_keeps_the_storage_class_that_was_asked_for(s3, bucket):
+def test_object_keeps_requested_storage_class(s3, bucket):
     for storage_class in ("GLACIER", "DEEP_ARCHIVE", "STANDARD_IA"):
         s3.put_object(Bucket=bucket, Key="k", Body=b"x", StorageClass=storage_class)
         assert s3.head_object(Bucket=bucket, Key="k")["StorageClass"] == storage_class
 
 
-def test_a_bucket_is_gone_once_it_was_deleted(s3, bucket):
+def test_deleted_bucket_returns_404(s3, bucket):
     s3.delete_bucket(Bucket=bucket)
     assert code_of(s3.head_bucket, Bucket=bucket) == "404"

@@ -68,7 +68,7 @@ def seconds_for_small_ones(regions, name):
     return statistics.median(waits)
 
 
-def test_small_changes_pass_and_the_large_one_survives_a_restart(regions):
+def test_throttled_link_passes_small_changes_and_resumes_large_body(regions):
     east, west = regions.nodes
     alone_seconds = seconds_for_small_ones(regions, "alone")
     large = body_of("large", LARGE_BYTES)

@@ -13,7 +13,7 @@ def encrypted(clusters):
     return clusters.get(topology="us-east-1:2,eu-west-1:1", words=["--tls"])
 
 
-def test_nodes_answer_by_https_only(encrypted):
+def test_nodes_serve_https_only(encrypted):
     for node in encrypted.nodes:
         assert node["s3_url"].startswith("https://127.0.0.1:")
         assert node["admin_url"].startswith(node["s3_url"])
@@ -34,7 +34,7 @@ def test_objects_reach_the_other_nodes(encrypted):
     assert encrypted.s3(second).get_object(Bucket="tls", Key="a")["Body"].read() == body
 
 
-def test_nodes_tell_each_other_their_https_addresses(encrypted):
+def test_nodes_advertise_https_addresses(encrypted):
     nodes = encrypted.in_region("us-east-1")
     wanted = {node["s3_url"] for node in nodes}
 
@@ -46,7 +46,7 @@ def test_nodes_tell_each_other_their_https_addresses(encrypted):
         wait_until(lambda node=node: told(node) == wanted, 30, "the addresses are known")
 
 
-def test_a_restarted_node_keeps_its_certificate(encrypted):
+def test_restarted_node_keeps_its_certificate(encrypted):
     node = encrypted.in_region("us-east-1")[1]
     encrypted.restart(node["node_id"])
     answer = requests.get(node["s3_url"] + "/healthz/ready", timeout=90, verify=encrypted.verify)
@@ -63,7 +63,7 @@ def test_nodes_talk_to_each_other_over_tls_only(encrypted):
     assert "ok       Endpoint https://" in said
 
 
-def test_the_cluster_secret_is_replaced_while_objects_are_written(encrypted):
+def test_cluster_secret_rotates_during_writes(encrypted):
     first, second = encrypted.in_region("us-east-1")
     encrypted.s3(first).create_bucket(Bucket="secret")
     newest = encrypted.api(first, "POST", "/api/cluster/secret")["newest"]

@@ -44,7 +44,7 @@ def gauge(cluster, node, name):
     return float(re.search(rf"^{name} (\S+)$", answer.text, re.MULTILINE)[1])
 
 
-def test_a_delete_outlives_the_absence_of_a_node_and_is_then_forgotten(hasty):
+def test_tombstone_outlasts_node_outage_and_is_then_purged(hasty):
     first, second, third = hasty.nodes
     hasty.s3(first).put_object(Bucket=BUCKET, Key="gone", Body=b"x")
     for node in hasty.nodes:
@@ -68,7 +68,7 @@ def test_a_delete_outlives_the_absence_of_a_node_and_is_then_forgotten(hasty):
         assert read(hasty.s3(node), BUCKET, "gone") is None
 
 
-def test_what_an_evicted_node_wrote_alone_waits_for_a_decision(hasty):
+def test_unreplicated_writes_of_evicted_node_await_decision(hasty):
     first, second, third = hasty.nodes
     for node in (first, second):
         hasty.kill(node["node_id"])

@@ -42,7 +42,7 @@ def run(tmp_path):
         process.wait(60)
 
 
-def test_the_worker_waits_quietly_and_a_later_name_is_refused(run):
+def test_worker_waits_for_web_process_and_changed_node_id_is_refused(run):
     worker, told = run("worker")
     wait_until(
         lambda: "waiting for the web process" in told.read_text(),

@@ -47,7 +47,7 @@ def reads(s3, key):
         return None
 
 
-def test_what_only_the_next_release_knows_waits_until_both_run_it(region):
+def test_new_event_kinds_wait_until_peer_is_upgraded(region):
     new, old = region.nodes
     upgrade(region, new)
     there, here = region.s3(new), region.s3(old)

@@ -33,7 +33,7 @@ def _answer(call, **arguments):
     return {name: value for name, value in answer.items() if name != "ResponseMetadata"}
 
 
-def test_versions_and_what_is_changed_of_them_arrive_everywhere(cluster, east, west):
+def test_versions_and_their_updates_replicate_everywhere(cluster, east, west):
     first, third = cluster.s3(east[0]), cluster.s3(east[2])
     bucket = "arrival-versions"
     first.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
@@ -73,7 +73,7 @@ def test_versions_and_what_is_changed_of_them_arrive_everywhere(cluster, east, w
         assert _answer(s3.delete_object, **named) == "AccessDenied"
 
 
-def test_the_settings_of_a_bucket_arrive_everywhere(cluster, east):
+def test_settings_of_a_bucket_arrive_everywhere(cluster, east):
     first = cluster.s3(east[0])
     bucket = "arrival-settings"
     first.create_bucket(Bucket=bucket)
@@ -124,7 +124,7 @@ def test_the_settings_of_a_bucket_arrive_everywhere(cluster, east):
             )
 
 
-def test_an_encrypted_object_is_readable_in_every_region(cluster, east, west):
+def test_encrypted_object_is_readable_in_every_region(cluster, east, west):
     first = cluster.s3(east[0])
     bucket = "arrival-encrypted"
     first.create_bucket(Bucket=bucket)
@@ -146,7 +146,7 @@ def test_an_encrypted_object_is_readable_in_every_region(cluster, east, west):
         assert answer["ServerSideEncryption"] == "AES256"
 
 
-def test_a_quota_refuses_clients_on_every_node_and_never_replication(cluster, east, west, bucket):
+def test_quota_limits_clients_on_every_node_but_not_replication(cluster, east, west, bucket):
     first, far = cluster.s3(east[0]), cluster.s3(west)
     rule = {"name": f"{bucket}-quota", "bucket": bucket, "region": "eu-west-1"}
     cluster.api(east[0], "POST", "/api/rules/", rule)

@@ -95,7 +95,7 @@ def heads_counted(node):
     )
 
 
-def test_each_process_reads_what_another_one_wrote(clients):
+def test_each_process_reads_writes_of_other_processes(clients):
     for number, writer in enumerate(clients.values()):
         writer.ask("PUT", BUCKET, "key", body=b"%d" % number)
         assert {c.ask("GET", BUCKET, "key").body for c in clients.values()} == {b"%d" % number}
@@ -103,7 +103,7 @@ def test_each_process_reads_what_another_one_wrote(clients):
         assert {c.send("GET", BUCKET, "key").status for c in clients.values()} == {404}
 
 
-def test_each_process_follows_a_change_of_the_bucket_at_once(clients):
+def test_each_process_sees_bucket_change_immediately(clients):
     versioning = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
     first = next(iter(clients.values()))
     first.ask("PUT", "changing")
@@ -132,7 +132,7 @@ def test_connections_are_spread_over_the_processes(node):
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
-def test_a_process_that_ends_is_replaced_and_its_requests_stay_counted(node, clients, number):
+def test_dead_process_is_replaced_and_its_request_metrics_are_kept(node, clients, number):
     before = heads_counted(node)
     for client in clients.values():
         client.ask("HEAD", BUCKET)
@@ -154,7 +154,7 @@ def test_a_process_that_ends_is_replaced_and_its_requests_stay_counted(node, cli
     assert heads_counted(node) == before + PROCESSES + 1
 
 
-def test_attempts_to_log_in_count_in_all_processes(node):
+def test_login_rate_limit_is_shared_by_all_processes(node):
     def attempt():
         return requests.post(f"http://127.0.0.1:{node.port}/api/token/", timeout=90).status_code
 
@@ -165,7 +165,7 @@ def test_attempts_to_log_in_count_in_all_processes(node):
         assert attempt() == 429
 
 
-def test_the_supervisor_has_nothing_that_a_fork_would_break(node):
+def test_supervisor_is_fork_safe(node):
     supervisor = psutil.Process(node.process.pid)
     assert supervisor.num_threads() == 1
     assert [file.path for file in supervisor.open_files() if "sqlite" in file.path] == []
@@ -180,7 +180,7 @@ def test_no_process_outlives_the_supervisor(node, number, status):
     assert "Traceback" not in node.log_tail()
 
 
-def test_a_worker_that_dies_is_replaced_and_does_its_work(tmp_path):
+def test_dead_worker_is_replaced_by_working_one(tmp_path):
     # Without a key of the operator's, `serve` runs the worker too.
     settings = {"RS3GW_SECRET_KEY": "", "RS3GW_BROKER_URL": "", "RS3GW_LIFECYCLE_DAY_SECONDS": "1"}
     node = CrashNode(tmp_path, settings=settings | {"RS3GW_INIT_BUCKETS": BUCKET})

@@ -9,7 +9,7 @@ from tests.simulation.world import World, seeds
 
 
 @pytest.mark.parametrize("seed", seeds(120))
-def test_three_nodes_converge_whatever_happens_to_objects(seed):
+def test_three_nodes_converge_under_random_object_operations(seed):
     world = World(seed)
     workloads.objects(world)
     world.settle()
@@ -17,7 +17,7 @@ def test_three_nodes_converge_whatever_happens_to_objects(seed):
 
 
 @pytest.mark.parametrize("seed", seeds(120))
-def test_three_nodes_converge_whatever_happens_to_buckets(seed):
+def test_three_nodes_converge_under_random_bucket_operations(seed):
     world = World(seed)
     workloads.buckets(world)
     world.settle()
@@ -39,7 +39,7 @@ def most_seen(siblings):
 
 @pytest.mark.parametrize("pick", [first_write, most_seen])
 @pytest.mark.parametrize("seed", seeds(30))
-def test_three_nodes_show_the_same_by_every_strategy(seed, pick):
+def test_three_nodes_converge_with_every_conflict_strategy(seed, pick):
     world = World(seed, rules=Rules(strategy=lambda actor: pick))
     workloads.objects(world)
     world.settle()

@@ -20,7 +20,7 @@ def keys_on(world, node):
     return [key for _, _, key, _ in world.nodes[node].listing()]
 
 
-def test_a_killed_node_catches_up():
+def test_killed_node_catches_up():
     world = calm_world()
     world.kill("n2")
     for index in range(20):
@@ -32,7 +32,7 @@ def test_a_killed_node_catches_up():
     checkers.check_all(world)
 
 
-def test_a_write_outlives_the_death_of_its_node_right_after_the_commit():
+def test_write_survives_crash_right_after_commit():
     world = calm_world()
     put(world, "n0", "a")
     world.kill("n0")
@@ -43,7 +43,7 @@ def test_a_write_outlives_the_death_of_its_node_right_after_the_commit():
     assert keys_on(world, "n1") == ["a"]
 
 
-def test_a_lost_answer_makes_a_second_delivery_harmless():
+def test_redelivery_after_lost_response_is_idempotent():
     world = calm_world()
     put(world, "n0", "a")
     while not world.nodes["n1"].disk.times_applied.get((1000, 2)):
@@ -54,7 +54,7 @@ def test_a_lost_answer_makes_a_second_delivery_harmless():
     checkers.check_all(world)
 
 
-def test_an_event_that_fails_blocks_no_other():
+def test_failing_event_does_not_block_others():
     world = calm_world()
     node = world.nodes["n1"]
     real = node.apply_once
@@ -73,7 +73,7 @@ def test_an_event_that_fails_blocks_no_other():
     assert keys_on(world, "n2") == ["after", "poison"]
 
 
-def test_a_clock_a_day_ahead_drags_nobody_along():
+def test_clock_one_day_ahead_does_not_advance_peer_clocks():
     world = calm_world()
     world.skews["n0"] = 86_400.0
     put(world, "n0", "a")
@@ -85,7 +85,7 @@ def test_a_clock_a_day_ahead_drags_nobody_along():
 
 
 @pytest.mark.parametrize("seed", seeds(20))
-def test_a_write_that_follows_another_wins_however_wrong_the_clocks_are(seed):
+def test_causally_later_write_wins_despite_clock_skew(seed):
     world = World(seed, weather=Weather(loss=0, crashes=False, partitions=False))
     workloads.create_photos(world)
     for index in range(12):
@@ -109,7 +109,7 @@ def test_concurrent_writes_on_two_sides_of_a_partition_end_with_one_winner():
         assert len(values) == 2
 
 
-def test_a_bucket_delete_loses_against_an_object_it_had_not_seen():
+def test_bucket_delete_loses_to_concurrent_object_write():
     world = calm_world()
     world.split(["n0"])
     put(world, "n1", "a")
@@ -122,7 +122,7 @@ def test_a_bucket_delete_loses_against_an_object_it_had_not_seen():
         assert world.nodes[node].served("photos").standing == "delete_conflict"
 
 
-def test_two_nodes_create_one_name_and_share_one_bucket():
+def test_concurrent_creates_of_same_name_yield_one_bucket():
     world = World(1, weather=CALM)
     for node in ("n0", "n1"):
         world.do(node, "create", workloads.creates(world, "photos"))
@@ -133,7 +133,7 @@ def test_two_nodes_create_one_name_and_share_one_bucket():
         assert keys_on(world, node) == ["of-n0", "of-n1"]
 
 
-def test_a_late_event_of_a_deleted_bucket_stays_out_of_its_next_life():
+def test_late_event_does_not_reach_recreated_bucket():
     world = calm_world()
     world.kill("n2")
     put(world, "n0", "old")
@@ -146,7 +146,7 @@ def test_a_late_event_of_a_deleted_bucket_stays_out_of_its_next_life():
     assert [keys_on(world, node) for node in world.nodes] == [["new"]] * 3
 
 
-def test_the_same_seed_tells_the_same_story():
+def test_same_seed_gives_same_run():
     def story():
         world = World(7)
         workloads.buckets(world)

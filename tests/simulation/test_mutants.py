@@ -147,7 +147,7 @@ def test_one_value_per_key_diverges_by_wall_clock_and_converges_by_hybrid_clock(
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_caught(name):
+def test_mutated_replication_rule_is_caught(name):
     assert not survived(*MUTANTS[name])
 
 
@@ -157,5 +157,5 @@ def reversed_join(current, incoming):
 
 
 @pytest.mark.parametrize("rules", [Rules(join=reversed_join), Rules(context=key_context)])
-def test_a_right_rule_written_differently_passes(rules):
+def test_equivalent_rule_passes(rules):
     assert survived(rules, workloads.objects)

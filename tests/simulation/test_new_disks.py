@@ -78,7 +78,7 @@ def test_confirmed_writes_survive_new_disks_one_at_a_time(seed):
     aftermath.check_all(region)
 
 
-def test_the_schedules_hold_what_they_are_for():
+def test_schedules_cover_disk_replacement_scenarios():
     happened = Counter()
     for seed in range(20):
         happened.update(played(seed).happened.keys())
@@ -104,7 +104,7 @@ MUTANTS = {
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_caught(name):
+def test_mutated_initial_copy_rule_is_caught(name):
     with pytest.raises(AssertionError, match="lack"):
         for seed in range(MUTANT_SCHEDULES):
             played(seed, MUTANTS[name])

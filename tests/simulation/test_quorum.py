@@ -20,7 +20,7 @@ def outcomes(world, node):
 
 
 @pytest.mark.parametrize("seed", seeds(30))
-def test_an_acknowledged_quorum_write_survives_the_loss_of_any_minority(seed):
+def test_acknowledged_quorum_write_survives_the_loss_of_any_minority(seed):
     world = quorum_world(seed)
     workloads.objects(world)
     assert any(write.outcome == "acknowledged" for write in world.writes)
@@ -45,7 +45,7 @@ def test_counting_too_few_acks_is_caught():
 
 
 @pytest.mark.parametrize("seed", seeds(10))
-def test_a_minority_acknowledges_nothing_and_the_majority_goes_on(seed):
+def test_only_majority_side_acknowledges_writes(seed):
     world = quorum_world(seed, weather=CALM)
     workloads.create_photos(world)
     world.split(["n0", "n1"])
@@ -62,7 +62,7 @@ def test_a_minority_acknowledges_nothing_and_the_majority_goes_on(seed):
 
 
 @pytest.mark.parametrize("seed", seeds(10))
-def test_a_synchronous_write_is_on_every_node_when_it_is_acknowledged(seed):
+def test_synchronous_write_is_on_every_node_when_it_is_acknowledged(seed):
     world = World(seed, weather=Weather(crashes=False, partitions=False, loss=0.05))
     for node in world.nodes.values():
         node.mode = ReplicationMode.SYNCHRONOUS
@@ -75,7 +75,7 @@ def test_a_synchronous_write_is_on_every_node_when_it_is_acknowledged(seed):
 
 
 @pytest.mark.parametrize("seed", seeds(10))
-def test_a_slow_member_does_not_hold_up_a_quorum(seed):
+def test_slow_member_does_not_hold_up_a_quorum(seed):
     world = quorum_world(seed, node_count=3, weather=CALM)
     workloads.create_photos(world)
     world.kill("n2")

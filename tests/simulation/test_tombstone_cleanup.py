@@ -45,7 +45,7 @@ def test_deletes_stay_deleted_and_nothing_grows(block):
             raise AssertionError(f"make simulate SEED={seed}: {error}") from error
 
 
-def test_the_schedules_hold_what_they_are_for():
+def test_schedules_cover_tombstone_scenarios():
     happened = Counter()
     for seed in range(20):
         happened.update(played(seed).happened.keys())
@@ -57,7 +57,7 @@ def test_the_schedules_hold_what_they_are_for():
 @pytest.mark.parametrize(
     "tale", [tales.a_rival_is_on_its_way, tales.half_a_write_and_a_long_absence]
 )
-def test_a_delete_outlives_what_was_on_its_way(tale, seed):
+def test_delete_wins_over_delayed_write(tale, seed):
     region = played(seed, workload=tale)
     aftermath.check_all(region)
     assert not any(key == "a" for node in region.nodes.values() for _, _, key, _ in node.listing())
@@ -127,10 +127,10 @@ def survived(rules, workload=forgetting):
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_caught(name):
+def test_mutated_cleanup_rule_is_caught(name):
     assert not survived(MUTANTS[name])
 
 
 @pytest.mark.parametrize("name", MUTANTS_OF_TALES)
-def test_a_broken_rule_is_caught_by_its_tale(name):
+def test_mutated_cleanup_rule_is_caught_by_scripted_scenario(name):
     assert not survived(*MUTANTS_OF_TALES[name])

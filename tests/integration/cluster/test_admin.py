@@ -19,7 +19,7 @@ def browser(client):
     return client
 
 
-def test_the_list_shows_every_node_in_a_constant_number_of_queries(seeded, browser):
+def test_node_list_uses_constant_number_of_queries(seeded, browser):
     seeded(*[f"node-{number}" for number in range(2, 12)])
     Node.objects.filter(node_id="node-3").update(liveness="failed")
 
@@ -33,7 +33,7 @@ def test_the_list_shows_every_node_in_a_constant_number_of_queries(seeded, brows
     assert len(queries) <= QUERIES_MAX
 
 
-def test_a_node_shows_its_facts_and_history_and_cannot_be_edited(seeded, browser, row_of):
+def test_node_page_is_read_only_and_shows_history(seeded, browser, row_of):
     seeded("node-2")
     path = reverse("admin:cluster_node_change", args=[row_of("node-1").pk])
 
@@ -46,7 +46,7 @@ def test_a_node_shows_its_facts_and_history_and_cannot_be_edited(seeded, browser
     assert browser.get(reverse("admin:cluster_node_add")).status_code == 403
 
 
-def test_the_history_is_a_list_of_its_own(seeded, browser):
+def test_state_history_has_its_own_list_page(seeded, browser):
     seeded("node-2")
 
     with CaptureQueriesContext(connection) as queries:
@@ -59,7 +59,7 @@ def test_the_history_is_a_list_of_its_own(seeded, browser):
     assert page.status_code == 200
 
 
-def test_a_leave_has_a_page(seeded, browser, ticker):
+def test_leave_page_shows_progress(seeded, browser, ticker):
     seeded("node-2")
 
     leaving.request_leave("ann")
@@ -70,7 +70,7 @@ def test_a_leave_has_a_page(seeded, browser, ticker):
     assert b"Has left" in page.content
 
 
-def test_the_admin_of_a_removed_node_says_why_it_takes_no_writes(seeded, browser):
+def test_admin_of_removed_node_explains_refused_writes(seeded, browser):
     seeded("node-2")
     actor = member_table.own_row().actor
     gone = Removal(node_id="node-1", actor=actor, epoch=2, removed_by="ann", at_ms=1)
@@ -82,7 +82,7 @@ def test_the_admin_of_a_removed_node_says_why_it_takes_no_writes(seeded, browser
     assert b"node-1" in page.content
 
 
-def test_who_may_only_look_finds_no_actions(seeded, client):
+def test_read_only_user_sees_no_actions(seeded, client):
     seeded("node-2")
     user = User.objects.create_user("viewer", is_staff=True)
     user.user_permissions.add(Permission.objects.get(codename="view_node"))

@@ -17,7 +17,7 @@ def administrator():
     return client
 
 
-def test_the_nodes_have_the_fields_of_the_specification(seeded, administrator):
+def test_node_list_has_specified_fields(seeded, administrator):
     seeded("node-2")
 
     answer = administrator.get("/api/cluster/nodes")
@@ -32,7 +32,7 @@ def test_the_nodes_have_the_fields_of_the_specification(seeded, administrator):
     assert {"region", "liveness", "incarnation", "s3_url", "admin_url"} <= set(second)
 
 
-def test_a_failed_node_shows_as_failed(seeded, administrator):
+def test_failed_node_shows_as_failed(seeded, administrator):
     seeded("node-2")
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     selectors.forget()
@@ -41,7 +41,7 @@ def test_a_failed_node_shows_as_failed(seeded, administrator):
     assert {n["node_id"]: n["state"] for n in nodes} == {"node-1": "active", "node-2": "failed"}
 
 
-def test_one_node_with_its_history(seeded, administrator):
+def test_node_detail_includes_state_history(seeded, administrator):
     seeded("node-2")
 
     node = administrator.get("/api/cluster/nodes/node-1").json()
@@ -50,7 +50,7 @@ def test_one_node_with_its_history(seeded, administrator):
     assert administrator.get("/api/cluster/nodes/nobody").status_code == 404
 
 
-def test_only_an_administrator_sees_nodes_and_lets_one_leave(seeded, administrator, ticker):
+def test_node_list_and_leave_require_administrator(seeded, administrator, ticker):
     seeded("node-2")
     user = APIClient()
     user.force_authenticate(User.objects.create_user("someone"))
@@ -70,7 +70,7 @@ def test_only_an_administrator_sees_nodes_and_lets_one_leave(seeded, administrat
     assert administrator.delete("/api/cluster/nodes/node-1/leave").status_code == 409
 
 
-def test_a_leave_can_be_called_off_until_the_node_has_left(seeded, administrator, ticker):
+def test_leave_can_be_cancelled_until_complete(seeded, administrator, ticker):
     seeded("node-2")
     path = "/api/cluster/nodes/node-1/leave"
     assert administrator.get(path).status_code == 404
@@ -85,7 +85,7 @@ def test_a_leave_can_be_called_off_until_the_node_has_left(seeded, administrator
     assert administrator.delete(path).status_code == 409
 
 
-def test_another_node_is_removed_only_when_it_failed(seeded, administrator, ticker):
+def test_removing_another_node_requires_it_to_have_failed(seeded, administrator, ticker):
     two, three = seeded("node-2", "node-3")
     path = "/api/cluster/nodes/node-2/leave"
 
@@ -100,7 +100,7 @@ def test_another_node_is_removed_only_when_it_failed(seeded, administrator, tick
     assert administrator.get("/api/cluster/nodes/node-2").status_code == 404
 
 
-def test_a_node_alone_has_an_api_too(settings, administrator):
+def test_standalone_node_lists_itself(settings, administrator):
     settings.RS3GW_CLUSTER_ENABLED = False
     joining.start()
 

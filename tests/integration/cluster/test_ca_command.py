@@ -21,7 +21,7 @@ def ca(tmp_path):
     return run
 
 
-def test_an_authority_is_made_once_issues_and_is_replaced(ca, tmp_path, settings):
+def test_ca_command_creates_issues_and_rotates(ca, tmp_path, settings):
     with pytest.raises(CommandError, match="cluster_ca init"):
         ca("issue", "node-1")
     ca("init")
@@ -46,7 +46,7 @@ def test_an_authority_is_made_once_issues_and_is_replaced(ca, tmp_path, settings
         ca("issue", "../node-1")
 
 
-def test_a_node_starts_with_no_other_certificate_than_its_own(ca, tmp_path, settings):
+def test_node_refuses_to_start_with_wrong_certificate(ca, tmp_path, settings):
     settings.RS3GW_CLUSTER_TLS = "require"
     for folder, why in ((tmp_path, "cannot be read"), (tmp_path / "ca" / "node-2", "node-2, not")):
         if folder.name == "node-2":

@@ -25,7 +25,7 @@ def _refuse(peer):
 
 
 @pytest.mark.parametrize("path", ["join", "gossip", "heartbeat", "probe", "leave", "vote"])
-def test_a_node_of_another_cluster_is_refused_on_every_path(seeded, path, caplog):
+def test_node_of_another_cluster_is_refused_on_every_path(seeded, path, caplog):
     seeded()
     auth._other_cluster_logged_at = float("-inf")
     stranger = PeerCaller("stranger", OTHER_SECRET)
@@ -41,7 +41,7 @@ def test_a_node_of_another_cluster_is_refused_on_every_path(seeded, path, caplog
     assert list(Node.objects.values_list("node_id", flat=True)) == ["node-1"]
 
 
-def test_a_new_node_with_a_wrong_seed_stays_outside_and_says_why(
+def test_new_node_with_foreign_seed_does_not_join_and_logs_why(
     settings, network, ticker, caplog, client
 ):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-9:9001"]
@@ -58,9 +58,7 @@ def test_a_new_node_with_a_wrong_seed_stays_outside_and_says_why(
     assert "node-9:9001 belongs to another cluster" in page.content.decode()
 
 
-def test_an_active_member_with_a_wrong_seed_says_so_until_it_is_mended(
-    settings, seeded, network, ticker
-):
+def test_member_reports_foreign_seed_until_corrected(settings, seeded, network, ticker):
     seeded("node-2")
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001", "node-9:9001"]
     stranger = network.add("node-9")

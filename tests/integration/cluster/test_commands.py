@@ -21,7 +21,7 @@ def _run(*words):
     return out.getvalue()
 
 
-def test_the_status_is_a_table_for_people(seeded):
+def test_status_prints_table(seeded):
     seeded("node-2")
 
     text = _run("cluster_status")
@@ -30,7 +30,7 @@ def test_the_status_is_a_table_for_people(seeded):
     assert "2 of 2 nodes are healthy, 0 failed; quorum writes can be confirmed." in text
 
 
-def test_the_status_is_json_for_programs(seeded):
+def test_status_prints_json(seeded):
     seeded("node-2")
     Node.objects.filter(node_id="node-2").update(liveness="failed")
 
@@ -42,7 +42,7 @@ def test_the_status_is_json_for_programs(seeded):
     assert [node["state"] for node in status["nodes"]] == ["active", "failed"]
 
 
-def test_the_status_names_nodes_that_keep_writes_otherwise(seeded):
+def test_status_reports_mismatched_replication_settings(seeded):
     seeded("node-2")
     assert "same settings" not in _run("cluster_status")
     weak = {"rs3gw.settings": "RS3GW_REPLICATION_FACTOR=9"}
@@ -55,7 +55,7 @@ def test_the_status_names_nodes_that_keep_writes_otherwise(seeded):
     }
 
 
-def test_leave_and_join(seeded, ticker, state_of, monkeypatch):
+def test_leave_and_join_commands_remove_and_readmit_node(seeded, ticker, state_of, monkeypatch):
     seeded("node-2")
     monkeypatch.setattr(leave, "WORKER_SECONDS", 0)
 
@@ -69,7 +69,7 @@ def test_leave_and_join(seeded, ticker, state_of, monkeypatch):
     assert state_of() is NodeState.ACTIVE
 
 
-def test_leave_waits_for_the_worker_and_shows_how_far_it_is(seeded, ticker, monkeypatch):
+def test_leave_waits_for_worker_and_shows_progress(seeded, ticker, monkeypatch):
     seeded("node-2")
     turns = iter([_moves, lambda: ticker.run(1)])
     monkeypatch.setattr(leave.clock, "sleep", lambda _: next(turns)())
@@ -85,7 +85,7 @@ def _moves():
     LeaveRun.objects.update(step="moving", done=3, total=7, rate_per_second=2)
 
 
-def test_a_leave_is_cancelled_from_the_command_line(seeded, ticker, state_of):
+def test_leave_is_cancelled_from_the_command_line(seeded, ticker, state_of):
     seeded("node-2")
     with pytest.raises(CommandError, match="This node is not leaving"):
         _run("leave", "--cancel")
@@ -97,7 +97,7 @@ def test_a_leave_is_cancelled_from_the_command_line(seeded, ticker, state_of):
     assert state_of() is NodeState.ACTIVE
 
 
-def test_a_command_says_why_it_cannot(settings):
+def test_command_reports_that_clustering_is_off(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
 
     for command in ("leave", "join"):
@@ -105,7 +105,7 @@ def test_a_command_says_why_it_cannot(settings):
             _run(command)
 
 
-def test_the_tasks_turn_the_ticks(seeded, network):
+def test_celery_tasks_send_heartbeats_and_gossip(seeded, network):
     seeded("node-2")
     before = network.requests
 
@@ -119,7 +119,7 @@ def test_the_tasks_turn_the_ticks(seeded, network):
     assert tasks.heartbeat.expires <= 5
 
 
-def test_the_metrics_count_every_state(seeded):
+def test_metrics_count_nodes_in_every_state(seeded):
     seeded("node-2", "node-3")
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     selectors.forget()
@@ -142,7 +142,7 @@ def test_the_metrics_count_every_state(seeded):
         ("10.0.0.1:9001", ["10.0.0.2:9001"], []),
     ],
 )
-def test_the_checks_find_addresses_that_others_cannot_use(settings, advertised, seeds, found):
+def test_system_check_reports_unusable_addresses(settings, advertised, seeds, found):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = advertised
     settings.RS3GW_CLUSTER_SEED_NODES = seeds
 
@@ -151,7 +151,7 @@ def test_the_checks_find_addresses_that_others_cannot_use(settings, advertised, 
     assert checks.check_addresses(None) == []
 
 
-def test_the_node_of_the_specification(seeded):
+def test_node_class_starts_lists_members_and_leaves(seeded):
     seeded("node-2")
     node = services.Node(cluster_config())
 

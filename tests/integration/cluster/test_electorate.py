@@ -24,11 +24,11 @@ def three(seeded, ticker):
     return peers
 
 
-def test_the_first_members_are_settled_when_a_majority_knows_them(three):
+def test_initial_membership_commits_once_majority_knows_it(three):
     assert [needed for _, needed in electorate().sets()] == [2]
 
 
-def test_members_that_a_majority_has_not_heard_of_do_not_decide_alone(three, network, ticker):
+def test_uncommitted_new_members_cannot_form_quorum_alone(three, network, ticker):
     four, five = network.add("node-4"), network.add("node-5")
     for peer in (four, five):
         peer.learn(*three[0].table, four.own, five.own)
@@ -43,7 +43,7 @@ def test_members_that_a_majority_has_not_heard_of_do_not_decide_alone(three, net
     assert now.is_reached({"node-1", "node-2", "node-4"})
 
 
-def test_a_change_is_settled_when_those_before_it_know(three, network, ticker):
+def test_membership_change_commits_once_old_members_know_it(three, network, ticker):
     four = network.add("node-4")
     four.learn(*three[0].table)
     deliver(views.receive_gossip, "node-4", {"records": [four.own.to_json()]})
@@ -52,7 +52,7 @@ def test_a_change_is_settled_when_those_before_it_know(three, network, ticker):
     assert electorate().settled == {"node-1", "node-2", "node-3", "node-4"}
 
 
-def test_the_last_member_decides_alone_when_the_other_one_has_left(seeded, ticker):
+def test_last_member_has_quorum_after_other_leaves(seeded, ticker):
     (two,) = seeded("node-2")
     ticker.run(10)
     gone = record("node-2", 99, status=Status.LEFT, is_member=False)
@@ -64,7 +64,7 @@ def test_the_last_member_decides_alone_when_the_other_one_has_left(seeded, ticke
     assert electorate().is_reached({"node-1"})
 
 
-def test_fewer_members_count_alone_when_they_have_what_was_confirmed(three, ticker, hooks):
+def test_membership_shrinks_only_after_confirmed_writes_are_copied(three, ticker, hooks):
     asked = []
     hooks.may_shrink = lambda now: asked.append(now.settled - now.current) or len(asked) > 2
     gone = record("node-3", 99, status=Status.LEFT, is_member=False)
@@ -81,7 +81,7 @@ def test_fewer_members_count_alone_when_they_have_what_was_confirmed(three, tick
     assert electorate().settled == {"node-1", "node-2"}
 
 
-def test_a_removal_by_force_counts_at_once(three, ticker):
+def test_forced_removal_shrinks_quorum_immediately(three, ticker):
     for peer in three:
         peer.is_down = True
     ticker.run(25)
@@ -90,7 +90,7 @@ def test_a_removal_by_force_counts_at_once(three, ticker):
     assert electorate().is_reached({"node-1"})
 
 
-def test_a_removal_by_force_counts_at_once_where_it_is_heard_of(three):
+def test_gossiped_forced_removal_shrinks_quorum_immediately(three):
     gone = record("node-3", 99, status=Status.LEFT, is_member=False, metadata={"forced": "yes"})
     deliver(views.receive_gossip, "node-2", {"records": [gone.to_json()]})
     assert not Node.objects.get(node_id="node-3").was_counted

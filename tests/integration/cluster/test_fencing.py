@@ -53,7 +53,7 @@ def removed(seeded, ticker, hooks):
     return two, three
 
 
-def test_a_removal_raises_the_epoch_and_everybody_is_told(removed):
+def test_removal_increments_epoch_and_notifies_peers(removed):
     _, three = removed
 
     (row,) = RemovedNode.objects.all()
@@ -70,7 +70,7 @@ def test_a_removal_raises_the_epoch_and_everybody_is_told(removed):
 
 
 @pytest.mark.parametrize("path", ["heartbeat", "gossip", "join", "leave"])
-def test_the_removed_node_is_refused_under_its_writer_id(removed, settings, path):
+def test_removed_writer_id_is_refused(removed, settings, path):
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     body = b"{}"
     url = f"/_cluster/{path}"
@@ -83,13 +83,13 @@ def test_the_removed_node_is_refused_under_its_writer_id(removed, settings, path
     assert "rs3gw join" in answer.json()["message"]
 
 
-def test_a_node_of_an_earlier_version_that_names_no_writer_id_is_refused_too(removed, settings):
+def test_removed_legacy_node_without_writer_id_is_refused(removed, settings):
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
 
     assert caller.send("GET", "/_cluster/ping").status_code == 421
 
 
-def test_the_removed_node_may_come_back_with_another_writer_id(removed, settings):
+def test_removed_node_may_rejoin_with_new_writer_id(removed, settings):
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     back = record("node-2", 9, lifecycle=Lifecycle.STARTING, is_member=False, actor=768)
     body = json.dumps({"record": back.to_json()}).encode()
@@ -101,7 +101,7 @@ def test_the_removed_node_may_come_back_with_another_writer_id(removed, settings
     assert selectors.read().rows["node-2"].state == Lifecycle.STARTING
 
 
-def test_a_node_that_is_told_of_its_removal_takes_itself_out(seeded, ticker, state_of):
+def test_node_leaves_when_notified_of_its_removal(seeded, ticker, state_of):
     (two,) = seeded("node-2")
 
     removal.notice_refusal(_refusal(_removal()))
@@ -114,7 +114,7 @@ def test_a_node_that_is_told_of_its_removal_takes_itself_out(seeded, ticker, sta
     assert two.received == []
 
 
-def test_a_removal_that_gossip_brings_takes_the_node_out_too(seeded):
+def test_node_leaves_when_gossip_reports_its_removal(seeded):
     seeded("node-2")
 
     removal.consume("node-2", [_removal().to_json()])
@@ -122,7 +122,7 @@ def test_a_removal_that_gossip_brings_takes_the_node_out_too(seeded):
     assert member_table.own_row().state == Lifecycle.LEFT
 
 
-def test_an_old_refusal_of_another_writer_id_changes_nothing(seeded):
+def test_stale_refusal_for_other_writer_id_is_ignored(seeded):
     seeded("node-2")
 
     removal.notice_refusal(_refusal(_removal(actor=512)))
@@ -133,7 +133,7 @@ def test_an_old_refusal_of_another_writer_id_changes_nothing(seeded):
     assert selectors.closed_because() == ""
 
 
-def test_a_restart_does_not_bring_a_removed_node_back(seeded, ticker):
+def test_restart_does_not_bring_a_removed_node_back(seeded, ticker):
     seeded("node-2")
     removal.notice_refusal(_refusal(_removal()))
 
@@ -143,7 +143,7 @@ def test_a_restart_does_not_bring_a_removed_node_back(seeded, ticker):
     assert member_table.own_row().state == Lifecycle.LEFT
 
 
-def test_a_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_of):
+def test_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     old = identity.load()
     removal.notice_refusal(_refusal(_removal()))
@@ -159,7 +159,7 @@ def test_a_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_
     assert two.table.get("node-1").facts.actor == old.actor + 256
 
 
-def test_a_removed_node_joins_by_itself_where_that_is_wanted(seeded, ticker, hooks, settings):
+def test_removed_node_rejoins_automatically_if_configured(seeded, ticker, hooks, settings):
     seeded("node-2")
     settings.RS3GW_REJOIN_REMOVED = True
     old = identity.load()
@@ -171,7 +171,7 @@ def test_a_removed_node_joins_by_itself_where_that_is_wanted(seeded, ticker, hoo
     assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
-def test_a_member_that_has_just_started_takes_no_writes_until_it_has_compared(seeded, ticker):
+def test_restarted_member_refuses_writes_until_compared_with_peers(seeded, ticker):
     (two,) = seeded("node-2")
     joining.start()
 
@@ -182,7 +182,7 @@ def test_a_member_that_has_just_started_takes_no_writes_until_it_has_compared(se
     assert selectors.closed_because() == ""
 
 
-def test_a_new_node_is_copying_until_it_is_active(seeded, ticker):
+def test_new_node_is_copying_until_it_is_active(seeded, ticker):
     assert not selectors.is_copying()
     (two,) = seeded("node-2")
     Node.objects.filter(is_self=True).update(state=Lifecycle.JOINING, is_member=False)
@@ -194,7 +194,7 @@ def test_a_new_node_is_copying_until_it_is_active(seeded, ticker):
     assert not selectors.is_copying()
 
 
-def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, ticker, hooks):
+def test_node_with_stale_data_rejoins_and_stays_in_quorum_size(seeded, ticker, hooks):
     (two,) = seeded("node-2")
     hooks.is_old_copy = lambda peers: identity.load().actor == old.actor
     old = identity.load()
@@ -214,7 +214,7 @@ def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, tic
 
 
 @pytest.mark.parametrize(("metadata", "size"), [({"rs3gw.counted": "yes"}, 3), ({}, 2)])
-def test_a_member_with_a_new_disk_stays_in_the_count_and_confirms_nothing(seeded, metadata, size):
+def test_member_with_new_disk_counts_in_quorum_size_but_cannot_confirm(seeded, metadata, size):
     seeded("node-3")
     member_table.absorb([record("node-2", 1, is_member=True, actor=512)])
     assert selectors.read().quorum_size == 3
@@ -234,7 +234,7 @@ def test_a_member_with_a_new_disk_stays_in_the_count_and_confirms_nothing(seeded
     assert "node-2" not in [node.node_id for node in now.registered]
 
 
-def test_a_node_with_a_new_disk_says_that_it_was_a_member(settings, network, ticker):
+def test_node_with_new_disk_announces_former_membership(settings, network, ticker):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001"]
     two = network.add("node-2")
     two.learn(record("node-1", 40, actor=512, is_member=True))
@@ -249,7 +249,7 @@ def test_a_node_with_a_new_disk_says_that_it_was_a_member(settings, network, tic
     assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
-def test_a_node_that_stops_says_so_and_a_new_start_forgets_it(seeded):
+def test_stopping_label_is_announced_and_cleared_on_restart(seeded):
     (two,) = seeded("node-2")
 
     joining.announce_stop()
@@ -262,7 +262,7 @@ def test_a_node_that_stops_says_so_and_a_new_start_forgets_it(seeded):
     assert own_labels(member_table.own_row().metadata) == {}
 
 
-def test_a_peer_that_stops_is_counted_and_not_relied_on(seeded):
+def test_stopping_peer_counts_in_quorum_size_but_is_not_routable(seeded):
     two, _ = seeded("node-2", "node-3")
     stops = record("node-2", two.own.incarnation + 1, metadata={"rs3gw.stopping": "yes"})
 
@@ -273,7 +273,7 @@ def test_a_peer_that_stops_is_counted_and_not_relied_on(seeded):
     assert [node.node_id for node in now.routable] == ["node-1", "node-3"]
 
 
-def test_an_old_copy_that_is_noticed_while_starting_is_in_the_history_too(seeded, hooks):
+def test_stale_data_detected_at_start_is_recorded_in_history(seeded, hooks):
     seeded("node-2")
     joining.start()
 

@@ -27,7 +27,7 @@ def told(monkeypatch):
     return changes
 
 
-def test_a_silent_peer_is_suspect_then_failed(seeded, ticker, state_of, row_of, told):
+def test_silent_peer_is_suspect_then_failed(seeded, ticker, state_of, row_of, told):
     two, _ = seeded("node-2", "node-3")
     ticker.run(10)
     told.clear()
@@ -58,7 +58,7 @@ def test_failure_is_noticed_within_the_timeout_and_one_interval(seeded, ticker, 
     assert 10 <= seconds <= 20
 
 
-def test_a_peer_that_answers_again_is_alive_at_once(seeded, ticker, state_of, told):
+def test_peer_that_answers_again_is_alive_at_once(seeded, ticker, state_of, told):
     (two,) = seeded("node-2")
     two.is_down = True
     ticker.run(20)
@@ -72,7 +72,7 @@ def test_a_peer_that_answers_again_is_alive_at_once(seeded, ticker, state_of, to
     assert [t.new for t in words][-3:] == ["suspect", "failed", "active"]
 
 
-def test_a_peer_that_only_calls_is_heard_too(seeded, ticker, state_of, row_of):
+def test_inbound_requests_keep_peer_alive(seeded, ticker, state_of, row_of):
     (two,) = seeded("node-2")
     two.is_down = True
     for _ in range(30):
@@ -84,7 +84,7 @@ def test_a_peer_that_only_calls_is_heard_too(seeded, ticker, state_of, row_of):
     assert row_of("node-2").liveness == Liveness.ALIVE
 
 
-def test_a_call_from_a_failed_peer_brings_it_back(seeded, ticker, state_of):
+def test_request_from_failed_peer_marks_it_active(seeded, ticker, state_of):
     (two,) = seeded("node-2")
     two.is_down = True
     ticker.run(20)
@@ -97,7 +97,7 @@ def test_a_call_from_a_failed_peer_brings_it_back(seeded, ticker, state_of):
     assert state_of("node-2") is NodeState.ACTIVE
 
 
-def test_a_node_that_slept_does_not_blame_the_others(seeded, ticker, state_of):
+def test_local_pause_does_not_mark_peers_failed(seeded, ticker, state_of):
     two, three = seeded("node-2", "node-3")
     ticker.run(5)
     two.is_down = three.is_down = True
@@ -108,7 +108,7 @@ def test_a_node_that_slept_does_not_blame_the_others(seeded, ticker, state_of):
     assert state_of("node-3") is NodeState.ACTIVE
 
 
-def test_a_hanging_peer_does_not_stall_the_others(seeded, ticker, row_of):
+def test_hanging_peer_does_not_stall_the_others(seeded, ticker, row_of):
     two, three = seeded("node-2", "node-3")
     ticker.run(5)
     Node.objects.update(last_seen="2020-01-01T00:00:00Z")
@@ -123,7 +123,7 @@ def test_a_hanging_peer_does_not_stall_the_others(seeded, ticker, row_of):
     two.hang.set()
 
 
-def test_while_nothing_changes_a_tick_writes_nothing(seeded, ticker):
+def test_idle_tick_writes_nothing(seeded, ticker):
     seeded("node-2", "node-3")
     ticker.run(6)
 
@@ -138,7 +138,7 @@ def test_while_nothing_changes_a_tick_writes_nothing(seeded, ticker):
     assert len(queries) <= 5
 
 
-def test_a_heartbeat_writes_once(seeded, ticker):
+def test_heartbeat_issues_one_update_query(seeded, ticker):
     seeded("node-2", "node-3")
     ticker.run(6)
 
@@ -148,7 +148,7 @@ def test_a_heartbeat_writes_once(seeded, ticker):
     assert len([q for q in queries if q["sql"].startswith("UPDATE")]) == 1
 
 
-def test_a_round_that_agrees_sends_only_digests(seeded, network, ticker):
+def test_gossip_between_synced_nodes_sends_only_digests(seeded, network, ticker):
     two, three = seeded("node-2", "node-3")
     ticker.run(6)
     two.received.clear()
@@ -161,7 +161,7 @@ def test_a_round_that_agrees_sends_only_digests(seeded, network, ticker):
     assert all(set(data) == {"incarnation", "digest"} for _, data in messages)
 
 
-def test_news_of_a_third_node_arrives_by_gossip(seeded, ticker, state_of, told):
+def test_third_node_is_discovered_by_gossip(seeded, ticker, state_of, told):
     (two,) = seeded("node-2")
     two.learn(record("node-3", 4))
     ticker.run(2)
@@ -171,7 +171,7 @@ def test_news_of_a_third_node_arrives_by_gossip(seeded, ticker, state_of, told):
     assert selectors.quorum_size() == 3
 
 
-def test_own_news_reaches_a_peer_that_missed_it(seeded, ticker):
+def test_own_state_reaches_peer_that_missed_update(seeded, ticker):
     two, three = seeded("node-2", "node-3")
     two.table = type(two.table)([two.own, three.own])
     ticker.run(3)
@@ -179,7 +179,7 @@ def test_own_news_reaches_a_peer_that_missed_it(seeded, ticker):
     assert two.knows("node-1") is Lifecycle.ACTIVE
 
 
-def test_a_new_disk_is_told_to_the_rest_of_the_node(seeded, ticker, told):
+def test_peer_with_new_disk_triggers_state_change_callback(seeded, ticker, told):
     (two,) = seeded("node-2")
     Node.objects.filter(node_id="node-2").update(actor=256)
     two.learn(record("node-2", two.own.incarnation + 1, actor=512))
@@ -189,7 +189,7 @@ def test_a_new_disk_is_told_to_the_rest_of_the_node(seeded, ticker, told):
     assert told == [("node-2", "active")]
 
 
-def test_a_rumour_about_who_is_heard_is_not_believed(seeded, ticker, state_of):
+def test_failure_rumour_about_recently_seen_peer_is_ignored(seeded, ticker, state_of):
     two, _ = seeded("node-2", "node-3")
     ticker.run(6)
     rumour = record("node-3", 1, status=Status.FAILED)
@@ -201,7 +201,7 @@ def test_a_rumour_about_who_is_heard_is_not_believed(seeded, ticker, state_of):
     assert state_of("node-3") is NodeState.FAILED
 
 
-def test_a_rumour_about_this_node_is_refuted(seeded, ticker, state_of):
+def test_rumour_about_this_node_is_refuted(seeded, ticker, state_of):
     (two,) = seeded("node-2")
     own = member_table.own_record()
     two.learn(type(own)(**{**_parts(own), "status": Status.FAILED}))
@@ -213,7 +213,7 @@ def test_a_rumour_about_this_node_is_refuted(seeded, ticker, state_of):
     assert two.table.get("node-1").incarnation > own.incarnation
 
 
-def test_a_node_that_was_removed_while_away_joins_again(seeded, ticker, hooks, state_of):
+def test_node_removed_while_offline_rejoins(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     copied = []
     hooks.copy_from = copied.append
@@ -226,7 +226,7 @@ def test_a_node_that_was_removed_while_away_joins_again(seeded, ticker, hooks, s
     assert two.knows("node-1") is Lifecycle.ACTIVE
 
 
-def test_a_node_of_another_region_is_not_taken_in(seeded, ticker, state_of):
+def test_node_of_another_region_is_not_added(seeded, ticker, state_of):
     (two,) = seeded("node-2")
     two.learn(record("node-8", region="eu-west-1"))
     ticker.run(2)
@@ -234,7 +234,7 @@ def test_a_node_of_another_region_is_not_taken_in(seeded, ticker, state_of):
     assert state_of("node-8") is None
 
 
-def test_sections_travel_when_they_change_and_now_and_then(seeded, ticker, hooks):
+def test_gossip_sections_are_sent_on_change_and_periodically(seeded, ticker, hooks):
     (two,) = seeded("node-2")
     frontier = {"1": 1}
     hooks.gossip_sections["frontiers"] = (lambda: dict(frontier), lambda node_id, value: None)
@@ -250,7 +250,7 @@ def test_sections_travel_when_they_change_and_now_and_then(seeded, ticker, hooks
     assert len(sent_within(25)) == 2
 
 
-def test_a_receiver_that_fails_does_not_stop_the_tick(seeded, ticker, state_of, monkeypatch):
+def test_failing_signal_receiver_does_not_stop_tick(seeded, ticker, state_of, monkeypatch):
     (two,) = seeded("node-2")
 
     def fail(node_id, state):
@@ -263,7 +263,7 @@ def test_a_receiver_that_fails_does_not_stop_the_tick(seeded, ticker, state_of, 
     assert state_of("node-2") is NodeState.FAILED
 
 
-def test_who_loses_the_compare_and_set_writes_no_history(seeded, row_of):
+def test_lost_compare_and_set_writes_no_history(seeded, row_of):
     seeded("node-2")
     first, second = row_of("node-2"), row_of("node-2")
     before = NodeTransition.objects.count()
@@ -273,7 +273,7 @@ def test_who_loses_the_compare_and_set_writes_no_history(seeded, row_of):
     assert NodeTransition.objects.count() == before + 1
 
 
-def test_a_verdict_gives_way_to_a_word_that_came_in_between(seeded, row_of):
+def test_concurrent_heartbeat_prevents_marking_peer_failed(seeded, row_of):
     seeded("node-2")
     stale = row_of("node-2")
     Node.objects.filter(node_id="node-2").update(last_seen=clock.utcnow())
@@ -286,7 +286,7 @@ def test_a_verdict_gives_way_to_a_word_that_came_in_between(seeded, row_of):
     assert row_of("node-2").liveness == Liveness.ALIVE
 
 
-def test_the_history_is_bounded(seeded, row_of, monkeypatch):
+def test_state_history_is_bounded(seeded, row_of, monkeypatch):
     monkeypatch.setattr(member_table, "TRANSITIONS_MAX", 10)
     seeded("node-2")
     for _ in range(15):

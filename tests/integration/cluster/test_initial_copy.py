@@ -44,7 +44,7 @@ def own():
     return selectors.read().own
 
 
-def test_a_new_disk_is_filled_from_both_others_before_it_counts(replaced, ticker, copied):
+def test_new_disk_copies_from_both_peers_before_becoming_active(replaced, ticker, copied):
     replaced("node-2", "node-3")
 
     ticker.run(3)
@@ -55,9 +55,7 @@ def test_a_new_disk_is_filled_from_both_others_before_it_counts(replaced, ticker
     assert own().waits_because == ""
 
 
-def test_a_new_disk_waits_for_the_member_that_may_have_what_was_confirmed(
-    replaced, ticker, copied, client
-):
+def test_new_disk_waits_for_member_that_may_hold_confirmed_writes(replaced, ticker, copied, client):
     peers = replaced("node-2", "node-3", down=["node-3"])
 
     ticker.run(4)
@@ -79,7 +77,7 @@ def test_a_new_disk_waits_for_the_member_that_may_have_what_was_confirmed(
     assert "rs3gw.awaits" not in own().metadata
 
 
-def test_five_members_need_three_others(replaced, ticker, copied, settings):
+def test_new_disk_among_five_members_copies_from_three(replaced, ticker, copied, settings):
     settings.RS3GW_WRITE_TIMEOUT_SECONDS = 0
     peers = replaced("node-2", "node-3", "node-4", "node-5", down=["node-4", "node-5"])
 
@@ -92,9 +90,7 @@ def test_five_members_need_three_others(replaced, ticker, copied, settings):
     assert len(copied) == 3
 
 
-def test_of_many_members_a_new_disk_does_not_count_while_a_write_may_count_the_old_one(
-    replaced, ticker, copied, settings
-):
+def test_new_disk_in_large_cluster_waits_for_write_timeout(replaced, ticker, copied, settings):
     settings.RS3GW_WRITE_TIMEOUT_SECONDS = 3600
     replaced("node-2", "node-3", "node-4")
 
@@ -107,7 +103,7 @@ def test_of_many_members_a_new_disk_does_not_count_while_a_write_may_count_the_o
     assert own().state is NodeState.ACTIVE
 
 
-def test_a_member_that_does_not_know_of_the_new_disk_yet_does_not_count(replaced, ticker, copied):
+def test_member_unaware_of_new_disk_does_not_count_as_source(replaced, ticker, copied):
     peers = replaced("node-2", "node-3")
     three = peers["node-3"]
     answer = three.on_heartbeat
@@ -121,7 +117,7 @@ def test_a_member_that_does_not_know_of_the_new_disk_yet_does_not_count(replaced
     assert own().state is NodeState.ACTIVE
 
 
-def test_members_that_only_others_know_of_are_asked_too(replaced, ticker, copied):
+def test_new_disk_waits_for_members_known_only_to_peers(replaced, ticker, copied):
     peers = replaced("node-2")
     peers["node-2"].members = "node-1,node-2,node-3;;node-1"
 
@@ -130,7 +126,7 @@ def test_members_that_only_others_know_of_are_asked_too(replaced, ticker, copied
     assert own().waits_because.startswith("It waits for node-3, which")
 
 
-def test_a_member_with_a_new_disk_of_its_own_has_nothing_to_tell(replaced, ticker, copied):
+def test_member_with_new_disk_does_not_count_as_source(replaced, ticker, copied):
     peers = replaced("node-2", "node-3")
     peers["node-3"].members = "node-1,node-2,node-3;;node-1,node-3"
 
@@ -140,7 +136,7 @@ def test_a_member_with_a_new_disk_of_its_own_has_nothing_to_tell(replaced, ticke
     assert own().waits_because.startswith("It waits for node-3, which")
 
 
-def test_when_the_lost_member_is_removed_the_new_disk_counts(replaced, ticker, copied):
+def test_removing_lost_member_unblocks_new_disk(replaced, ticker, copied):
     peers = replaced("node-2", "node-3", down=["node-3"])
     ticker.run(3)
     gone = record("node-3", 99, is_member=False, metadata={"forced": "yes"}, status=Status.LEFT)
@@ -153,7 +149,7 @@ def test_when_the_lost_member_is_removed_the_new_disk_counts(replaced, ticker, c
     assert copied == [("all", "node-2")]
 
 
-def test_nodes_with_new_disks_that_wait_for_each_other_can_be_removed(seeded, network):
+def test_deadlocked_nodes_with_new_disks_can_be_removed(seeded, network):
     seeded("node-2", "node-3")
     labels = {"rs3gw.counted": "yes", "rs3gw.awaits": "1:node-3"}
     waits = record("node-2", 9, lifecycle=Lifecycle.JOINING, actor=768, metadata=labels)
@@ -167,7 +163,7 @@ def test_nodes_with_new_disks_that_wait_for_each_other_can_be_removed(seeded, ne
     assert selectors.member("node-2") is None
 
 
-def test_a_newcomer_looks_once_more_when_it_is_counted(settings, network, ticker, copied):
+def test_new_node_copies_remainder_after_becoming_member(settings, network, ticker, copied):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001", "node-3:9001"]
     peers = [network.add(name) for name in ("node-2", "node-3")]
     network.introduce()
@@ -182,7 +178,7 @@ def test_a_newcomer_looks_once_more_when_it_is_counted(settings, network, ticker
     assert own().state is NodeState.ACTIVE
 
 
-def test_a_node_that_is_told_to_join_again_needs_one_member_less(seeded, ticker, copied):
+def test_explicit_rejoin_needs_one_source_fewer(seeded, ticker, copied):
     peers = seeded("node-2", "node-3")
     peers[1].is_down = True
     copied.clear()
@@ -194,7 +190,7 @@ def test_a_node_that_is_told_to_join_again_needs_one_member_less(seeded, ticker,
     assert own().state is NodeState.ACTIVE
 
 
-def test_a_restart_in_the_middle_begins_again(replaced, ticker, copied):
+def test_restart_during_initial_copy_starts_over(replaced, ticker, copied):
     replaced("node-2", "node-3", down=["node-3"])
     ticker.run(3)
     before = identity.load()

@@ -33,7 +33,7 @@ def _state(newcomer):
     return JoinToken.objects.get(token_id=newcomer.token_id).state
 
 
-def test_a_node_waits_until_it_is_approved_and_is_given_the_secret(seeded, make, settings):
+def test_approved_node_receives_cluster_secret(seeded, make, settings):
     seeded("node-2")
     new = Newcomer(make())
 
@@ -55,7 +55,7 @@ def test_a_node_waits_until_it_is_approved_and_is_given_the_secret(seeded, make,
     assert new.open(new.ask()) == given
 
 
-def test_what_is_handed_over_is_for_that_node_alone(seeded, make, settings):
+def test_cluster_secret_is_encrypted_for_joining_node_only(seeded, make, settings):
     seeded()
     token = make(is_preapproved=True)
     new, listener = Newcomer(token), Newcomer(token)
@@ -67,7 +67,7 @@ def test_what_is_handed_over_is_for_that_node_alone(seeded, make, settings):
         listener.open(answer)
 
 
-def test_neither_the_database_nor_the_gossip_holds_a_token(seeded, make):
+def test_token_secret_is_neither_stored_nor_gossiped(seeded, make):
     seeded()
     token = make()
     secret = token.rpartition(".")[2]
@@ -78,7 +78,7 @@ def test_neither_the_database_nor_the_gossip_holds_a_token(seeded, make):
     assert tokens.key_of(secret) not in told
 
 
-def test_a_token_lets_one_node_in(seeded, make):
+def test_token_admits_only_one_node(seeded, make):
     seeded("node-2")
     token = make(is_preapproved=True)
     first, second = Newcomer(token), Newcomer(token, "new-2")
@@ -91,7 +91,7 @@ def test_a_token_lets_one_node_in(seeded, make):
     assert "used by new-1" in answer.json()["message"]
 
 
-def test_a_node_that_another_member_let_in_at_the_same_time_wins(seeded, make):
+def test_token_claimed_concurrently_on_another_member_is_refused(seeded, make):
     """node-2 has the majority's word for another node, which has not been told here yet."""
     (peer,) = seeded("node-2")
     new = Newcomer(make(is_preapproved=True))
@@ -104,7 +104,7 @@ def test_a_node_that_another_member_let_in_at_the_same_time_wins(seeded, make):
     assert "used by another node" in answer.json()["message"]
 
 
-def test_nobody_is_let_in_while_no_majority_can_be_asked(seeded, make):
+def test_join_without_majority_returns_503(seeded, make):
     (peer,) = seeded("node-2")
     new = Newcomer(make(is_preapproved=True))
     peer.is_down = True
@@ -117,7 +117,7 @@ def test_nobody_is_let_in_while_no_majority_can_be_asked(seeded, make):
     assert "sealed" in new.ask().json()
 
 
-def test_a_revocation_that_only_another_member_knows_counts(seeded, make):
+def test_revocation_known_only_to_another_member_applies(seeded, make):
     (peer,) = seeded("node-2")
     new = Newcomer(make())
     new.ask()
@@ -134,7 +134,7 @@ def test_a_revocation_that_only_another_member_knows_counts(seeded, make):
 @pytest.mark.parametrize(
     ("act", "said"), [("refuse", "refused by bob on node-1"), ("revoke", "revoked by bob")]
 )
-def test_a_node_hears_that_it_was_turned_away(seeded, make, act, said):
+def test_rejected_node_receives_reason(seeded, make, act, said):
     seeded()
     new = Newcomer(make())
     new.ask()
@@ -147,7 +147,7 @@ def test_a_node_hears_that_it_was_turned_away(seeded, make, act, said):
     assert "join_token create" in answer.json()["message"]
 
 
-def test_an_expired_token_is_worth_nothing(seeded, make):
+def test_expired_token_is_refused(seeded, make):
     seeded()
     new = Newcomer(make())
     new.ask()
@@ -159,7 +159,7 @@ def test_an_expired_token_is_worth_nothing(seeded, make):
         tokens.approve(new.token_id, author="ann")
 
 
-def test_a_token_of_another_cluster_is_not_known(seeded, make):
+def test_token_of_another_cluster_returns_401(seeded, make):
     seeded()
     new = Newcomer(make())
     JoinToken.objects.all().delete()
@@ -171,7 +171,7 @@ def test_a_token_of_another_cluster_is_not_known(seeded, make):
     assert "region us-east-1" in answer.json()["message"]
 
 
-def test_a_wrong_region_or_a_taken_name_does_not_use_the_token_up(seeded, make):
+def test_wrong_region_or_taken_name_does_not_consume_token(seeded, make):
     seeded("node-2")
     token = make()
     lost, namesake = Newcomer(token), Newcomer(token, "node-2")
@@ -182,7 +182,7 @@ def test_a_wrong_region_or_a_taken_name_does_not_use_the_token_up(seeded, make):
     assert _state(lost) == TokenState.OPEN
 
 
-def test_who_does_not_know_the_token_is_refused(seeded, make):
+def test_wrong_token_secret_returns_401(seeded, make):
     seeded()
     new = Newcomer(make())
     new.key = "0" * 64
@@ -195,13 +195,13 @@ def test_who_does_not_know_the_token_is_refused(seeded, make):
     "changes",
     [{"public_key": "00"}, {"public_key": 7}, {"address": "nowhere"}, {"version": "v" * 5000}],
 )
-def test_a_malformed_introduction_is_refused(seeded, make, changes):
+def test_malformed_join_request_returns_400(seeded, make, changes):
     seeded()
 
     assert Newcomer(make()).ask(**changes).status_code == 400
 
 
-def test_who_asks_too_often_has_to_wait(seeded, make, monkeypatch):
+def test_join_requests_are_rate_limited(seeded, make, monkeypatch):
     seeded()
     new = Newcomer(make())
     strict, take = join_requests.Allowance(1), join_requests.Allowance.take
@@ -211,7 +211,7 @@ def test_who_asks_too_often_has_to_wait(seeded, make, monkeypatch):
     assert new.ask().status_code == 429
 
 
-def test_a_node_that_is_no_member_lets_nobody_in(seeded, make):
+def test_join_request_to_non_member_returns_503(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
     Node.objects.filter(is_self=True).update(state="joining")
@@ -220,7 +220,7 @@ def test_a_node_that_is_no_member_lets_nobody_in(seeded, make):
     assert new.ask().status_code == 503
 
 
-def test_tokens_travel_with_the_gossip(seeded, make):
+def test_tokens_replicate_by_gossip(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
     told = tokens.produce()
@@ -236,7 +236,7 @@ def test_tokens_travel_with_the_gossip(seeded, make):
     assert JoinToken.objects.count() == 1
 
 
-def test_a_member_that_is_asked_for_its_vote_keeps_its_word(seeded, make):
+def test_voter_keeps_accepted_value_and_rejects_older_ballot(seeded, make):
     seeded("node-2")
     token = tokens.find(Newcomer(make()).token_id)
     one, two = fingerprint_of("a" * 64), fingerprint_of("b" * 64)
@@ -252,7 +252,7 @@ def test_a_member_that_is_asked_for_its_vote_keeps_its_word(seeded, make):
     assert token_votes.decide(token, two) == one
 
 
-def test_the_history_says_who_let_a_node_in(seeded, make, ticker):
+def test_history_records_who_approved_node(seeded, make, ticker):
     (peer,) = seeded("node-2")
     new = Newcomer(make(is_preapproved=True))
     new.ask()
@@ -264,7 +264,7 @@ def test_the_history_says_who_let_a_node_in(seeded, make, ticker):
     assert reason == f"is new; token {new.token_id}, approved by ann on node-1, beforehand"
 
 
-def test_old_tokens_are_forgotten(seeded, make):
+def test_old_tokens_are_deleted(seeded, make):
     seeded()
     make()
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(days=31))
@@ -276,7 +276,7 @@ def test_old_tokens_are_forgotten(seeded, make):
     assert JoinToken.objects.count() == 0
 
 
-def test_a_token_is_made_within_bounds(seeded, monkeypatch):
+def test_token_lifetime_and_count_are_limited(seeded, monkeypatch):
     seeded()
     with pytest.raises(ClusterConflict, match="30 days"):
         tokens.create(lifetime_seconds=1, author="ann")
@@ -285,7 +285,7 @@ def test_a_token_is_made_within_bounds(seeded, monkeypatch):
         tokens.create(lifetime_seconds=DAY_SECONDS, author="ann")
 
 
-def test_a_token_that_was_used_cannot_be_revoked(seeded, make):
+def test_used_token_cannot_be_revoked(seeded, make):
     seeded()
     new = Newcomer(make(is_preapproved=True))
     new.ask()

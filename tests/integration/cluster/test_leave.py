@@ -11,7 +11,7 @@ from cluster.services.errors import ClusterConflict
 from tests.integration.cluster.network import deliver
 
 
-def test_a_node_that_leaves_tells_its_peers_and_is_counted_no_more(seeded, ticker):
+def test_leaving_node_notifies_peers_and_exits_quorum(seeded, ticker):
     two, three = seeded("node-2", "node-3")
 
     assert sorted(leaving.leave()) == ["node-2", "node-3"]
@@ -27,7 +27,7 @@ def test_a_node_that_leaves_tells_its_peers_and_is_counted_no_more(seeded, ticke
     assert two.received == []
 
 
-def test_what_must_be_done_first_is_done_first(seeded, hooks):
+def test_leave_hooks_run_before_node_has_left(seeded, hooks):
     seeded("node-2")
     states = []
     hooks.on_leaving.append(lambda _: states.append(member_table.own_row().state))
@@ -37,7 +37,7 @@ def test_what_must_be_done_first_is_done_first(seeded, hooks):
     assert states == ["leaving"]
 
 
-def test_a_node_stays_when_its_last_duties_fail(seeded, hooks):
+def test_failing_leave_hook_blocks_leave(seeded, hooks):
     seeded("node-2")
 
     def fail(_):
@@ -52,7 +52,7 @@ def test_a_node_stays_when_its_last_duties_fail(seeded, hooks):
     assert leaving.leave() == ["node-2"]
 
 
-def test_leaving_alone_needs_nobody_to_be_told():
+def test_only_node_leaves_without_notifying_peers():
     joining.start()
 
     assert leaving.leave() == []
@@ -60,7 +60,7 @@ def test_leaving_alone_needs_nobody_to_be_told():
     assert leaving.leave() == []
 
 
-def test_a_node_that_can_tell_nobody_does_not_leave(seeded):
+def test_leave_fails_when_no_peer_is_reachable(seeded):
     (two,) = seeded("node-2")
     two.is_down = True
 
@@ -71,7 +71,7 @@ def test_a_node_that_can_tell_nobody_does_not_leave(seeded):
     assert member_table.own_row().is_member
 
 
-def test_a_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_of):
+def test_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     leaving.leave()
     copied = []
@@ -85,7 +85,7 @@ def test_a_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_
     assert two.knows("node-1") is Lifecycle.ACTIVE
 
 
-def test_a_peer_that_leaves_is_counted_no_more(seeded, ticker, state_of):
+def test_departed_peer_is_excluded_from_quorum_size(seeded, ticker, state_of):
     two, _ = seeded("node-2", "node-3")
     left = _says(two, Lifecycle.LEFT)
 
@@ -96,7 +96,7 @@ def test_a_peer_that_leaves_is_counted_no_more(seeded, ticker, state_of):
     assert Node.objects.get(node_id="node-2").state == Lifecycle.LEFT
 
 
-def test_a_peer_that_left_does_not_come_back_by_a_heartbeat(seeded, state_of):
+def test_heartbeat_does_not_readmit_departed_peer(seeded, state_of):
     (two,) = seeded("node-2")
     before = two.own.incarnation
     deliver(views.receive_leave, "node-2", {"record": _says(two, Lifecycle.LEFT)})
@@ -107,7 +107,7 @@ def test_a_peer_that_left_does_not_come_back_by_a_heartbeat(seeded, state_of):
     assert state_of("node-2") is None
 
 
-def test_a_failed_node_can_be_removed_by_a_majority(seeded, ticker, state_of):
+def test_failed_node_can_be_removed_by_a_majority(seeded, ticker, state_of):
     two, three = seeded("node-2", "node-3")
     two.is_down = True
     ticker.run(20)
@@ -119,7 +119,7 @@ def test_a_failed_node_can_be_removed_by_a_majority(seeded, ticker, state_of):
     assert three.knows("node-2") is Lifecycle.LEFT
 
 
-def test_a_minority_removes_nobody_unless_forced(seeded, ticker):
+def test_minority_cannot_remove_node_unless_forced(seeded, ticker):
     two, three = seeded("node-2", "node-3")
     two.is_down = three.is_down = True
     ticker.run(20)
@@ -132,14 +132,14 @@ def test_a_minority_removes_nobody_unless_forced(seeded, ticker):
 
 
 @pytest.mark.parametrize("node_id", ["node-1", "node-2", "node-9"])
-def test_only_a_failed_other_node_can_be_removed(seeded, node_id):
+def test_only_failed_peers_can_be_removed(seeded, node_id):
     seeded("node-2")
 
     with pytest.raises(ClusterConflict):
         leaving.remove(node_id)
 
 
-def test_without_a_cluster_there_is_nothing_to_leave(settings):
+def test_leave_fails_when_clustering_is_off(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
     joining.start()
 

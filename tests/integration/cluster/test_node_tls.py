@@ -93,7 +93,7 @@ def ask(port, headers, context=None):
         connection.close()
 
 
-def test_where_tls_is_required_a_member_needs_its_own_certificate(region, use, listen, caller):
+def test_required_tls_demands_matching_member_certificate(region, use, listen, caller):
     use("require")
     port = listen()
     own, other = region.issue("node-2"), region.issue("node-3")
@@ -114,9 +114,7 @@ def test_where_tls_is_required_a_member_needs_its_own_certificate(region, use, l
     assert ask(port, {}, client_of(own))[0] == 401, "a certificate replaces no signature"
 
 
-def test_certificates_that_ended_or_are_of_another_authority_open_no_connection(
-    region, use, listen, caller, tmp_path
-):
+def test_expired_or_untrusted_certificate_fails_handshake(region, use, listen, caller, tmp_path):
     use("require")
     port = listen()
     ended = client_of(region.issue("node-2", days=1, age_days=3))
@@ -128,7 +126,7 @@ def test_certificates_that_ended_or_are_of_another_authority_open_no_connection(
             ask(port, caller.headers("GET", PING), context)
 
 
-def test_a_node_talks_to_the_member_that_it_means_and_goes_on_with_its_session(use, listen):
+def test_client_verifies_peer_identity_and_resumes_tls_session(use, listen):
     use("require")
     address = f"127.0.0.1:{listen()}"
 
@@ -141,7 +139,7 @@ def test_a_node_talks_to_the_member_that_it_means_and_goes_on_with_its_session(u
     again.close()
 
 
-def test_a_node_refuses_a_server_of_another_authority_and_a_plain_one(use, listen, tmp_path):
+def test_client_refuses_untrusted_and_plaintext_servers(use, listen, tmp_path):
     plain = f"127.0.0.1:{listen()}"
     folder = Region(tmp_path / "other").issue("node-2")
     strange = f"127.0.0.1:{listen(Certificate(str(folder / 'tls.crt'), str(folder / 'tls.key')))}"
@@ -153,9 +151,7 @@ def test_a_node_refuses_a_server_of_another_authority_and_a_plain_one(use, liste
         PeerClient(plain).request("GET", PING)
 
 
-def test_while_tls_is_optional_nodes_with_and_without_it_understand_each_other(
-    region, use, listen, caller, settings
-):
+def test_optional_tls_accepts_both_tls_and_plaintext(region, use, listen, caller, settings):
     plain = f"127.0.0.1:{listen()}"
     use("optional")
     port = listen()
@@ -171,7 +167,7 @@ def test_while_tls_is_optional_nodes_with_and_without_it_understand_each_other(
     found.close()
 
 
-def test_another_region_needs_no_certificate_but_has_to_trust_ours(
+def test_remote_region_needs_our_ca_but_no_client_certificate(
     region, use, listen, settings, monkeypatch
 ):
     from cluster.peer import auth
@@ -188,9 +184,7 @@ def test_another_region_needs_no_certificate_but_has_to_trust_ours(
     assert far.request("GET", PING).status == 200
 
 
-def test_a_renewed_certificate_is_used_without_a_restart_and_a_broken_one_is_not(
-    region, use, listen
-):
+def test_only_valid_renewed_certificate_is_reloaded(region, use, listen):
     use("require")
     port = listen()
 
@@ -214,7 +208,7 @@ def test_a_renewed_certificate_is_used_without_a_restart_and_a_broken_one_is_not
     assert served() == second
 
 
-def test_nodes_understand_each_other_while_their_authority_is_replaced(region, use, listen, caller):
+def test_nodes_stay_connected_during_ca_rotation(region, use, listen, caller):
     before = client_of(region.issue("node-2"))
     use("require")
     old = listen()

@@ -62,7 +62,7 @@ def active():
     joining.start()
 
 
-def test_a_signed_ping_is_answered(caller):
+def test_signed_ping_is_answered(caller):
     answer = caller.send("GET", "/_cluster/ping")
 
     assert answer.status_code == 200
@@ -70,7 +70,7 @@ def test_a_signed_ping_is_answered(caller):
 
 
 @pytest.mark.parametrize("path", ["ping", "heartbeat", "gossip", "join", "leave"])
-def test_an_unsigned_request_is_refused(path):
+def test_unsigned_request_is_refused(path):
     method = Client().get if path == "ping" else Client().post
     answer = method(f"/_cluster/{path}")
 
@@ -78,7 +78,7 @@ def test_an_unsigned_request_is_refused(path):
     assert set(answer.json()) == {"code", "message"}
 
 
-def test_a_request_is_accepted_once(caller):
+def test_replayed_request_is_refused(caller):
     headers = caller.headers("GET", "/_cluster/ping")
 
     assert caller.send("GET", "/_cluster/ping", headers=headers).status_code == 200
@@ -101,7 +101,7 @@ def test_a_request_is_accepted_once(caller):
     ],
     ids=lambda change: next(iter(change)),
 )
-def test_what_was_changed_after_signing_is_refused(caller, active, change):
+def test_request_modified_after_signing_is_refused(caller, active, change):
     body = b'{"incarnation": 1}'
     headers = caller.headers("POST", "/_cluster/heartbeat", body, **change)
     if "node_id" in change:
@@ -110,14 +110,14 @@ def test_what_was_changed_after_signing_is_refused(caller, active, change):
     assert caller.send("POST", "/_cluster/heartbeat", body, headers).status_code == 401
 
 
-def test_a_signature_outside_the_window_is_refused(caller):
+def test_signature_outside_the_window_is_refused(caller):
     late = int(clock.now()) - WINDOW_SECONDS - 2
     headers = caller.headers("GET", "/_cluster/ping", unix_seconds=late)
 
     assert caller.send("GET", "/_cluster/ping", headers=headers).status_code == 401
 
 
-def test_another_secret_or_region_is_another_cluster(caller, settings):
+def test_wrong_secret_or_region_returns_401(caller, settings):
     stranger = PeerCaller("node-2", "s" * 40)
     assert stranger.send("GET", "/_cluster/ping").status_code == 401
 
@@ -126,13 +126,13 @@ def test_another_secret_or_region_is_another_cluster(caller, settings):
     assert caller.send("GET", "/_cluster/ping", headers=headers).status_code == 401
 
 
-def test_a_body_over_the_limit_is_refused(caller, active, monkeypatch):
+def test_body_over_the_limit_is_refused(caller, active, monkeypatch):
     monkeypatch.setattr(auth, "BODY_BYTES_MAX", 10)
 
     assert caller.post("heartbeat", {"incarnation": 1}).status_code == 413
 
 
-def test_a_paired_region_may_ping_and_no_more(settings, active, monkeypatch):
+def test_paired_region_may_ping_but_not_gossip(settings, active, monkeypatch):
     monkeypatch.setitem(
         auth._resolvers, "pair", lambda name: ["p" * 40] if name == "eu-west-1" else []
     )
@@ -147,19 +147,19 @@ def test_a_paired_region_may_ping_and_no_more(settings, active, monkeypatch):
     assert paired.send("GET", "/_cluster/ping", headers=unknown).status_code == 401
 
 
-def test_the_wrong_method_is_refused(caller):
+def test_wrong_method_is_refused(caller):
     assert caller.send("GET", "/_cluster/gossip").status_code == 405
 
 
 @pytest.mark.parametrize("body", [b"", b"not json", b"[]", b'{"records": 1}', b"[" * 100_000])
-def test_nonsense_is_refused(caller, active, body):
+def test_malformed_message_returns_400(caller, active, body):
     answer = caller.send("POST", "/_cluster/gossip", body)
 
     assert answer.status_code == 400
     assert answer.json()["code"] == "MalformedMessage"
 
 
-def test_a_join_is_answered_with_the_whole_table(caller, active, state_of):
+def test_join_returns_full_member_table(caller, active, state_of):
     answer = caller.post(
         "join", {"record": record("node-2", 1, lifecycle=Lifecycle.JOINING).to_json()}
     )
@@ -171,20 +171,20 @@ def test_a_join_is_answered_with_the_whole_table(caller, active, state_of):
     assert selectors.quorum_size() == 1
 
 
-def test_nobody_joins_in_the_name_of_another(caller, active):
+def test_join_with_record_of_another_node_returns_400(caller, active):
     answer = caller.post("join", {"record": record("node-3").to_json()})
 
     assert answer.status_code == 400
     assert "record of another node" in answer.json()["message"]
 
 
-def test_nobody_joins_from_another_region(caller, active):
+def test_join_from_another_region_returns_400(caller, active):
     assert (
         caller.post("join", {"record": record("node-2", region="x").to_json()}).status_code == 400
     )
 
 
-def test_the_name_of_a_living_node_is_not_given_away(caller, active):
+def test_join_with_id_of_live_node_returns_409(caller, active):
     caller.post("join", {"record": record("node-2", actor=256).to_json()})
 
     other = record("node-2", 9, actor=512, address="elsewhere:9001")
@@ -196,7 +196,7 @@ def test_the_name_of_a_living_node_is_not_given_away(caller, active):
     assert caller.post("join", {"record": same_place.to_json()}).status_code == 200
 
 
-def test_own_name_is_not_given_away(settings, active):
+def test_join_with_id_of_receiving_node_returns_409(settings, active):
     impostor = PeerCaller("node-1", settings.RS3GW_CLUSTER_SECRET)
     other = record("node-1", 99, actor=512, address="elsewhere:9001")
     answer = impostor.post("join", {"record": other.to_json()})
@@ -205,9 +205,7 @@ def test_own_name_is_not_given_away(settings, active):
     assert member_table.own_row().address == "node-1:9001"
 
 
-def test_a_lost_disk_is_told_what_is_remembered_and_stays_failed_until_it_caught_up(
-    caller, active, state_of
-):
+def test_node_with_lost_disk_stays_failed_until_incarnation_is_higher(caller, active, state_of):
     member_table.absorb([record("node-2", 7, actor=256)])
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     fresh = record("node-2", 1, actor=512, lifecycle=Lifecycle.STARTING)
@@ -221,7 +219,7 @@ def test_a_lost_disk_is_told_what_is_remembered_and_stays_failed_until_it_caught
     assert state_of("node-2") is NodeState.ACTIVE
 
 
-def test_a_heartbeat_between_two_that_agree_touches_no_table(caller, active):
+def test_heartbeat_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
     selectors.read()
 
@@ -232,7 +230,7 @@ def test_a_heartbeat_between_two_that_agree_touches_no_table(caller, active):
     assert len(queries) == 0
 
 
-def test_gossip_between_two_that_agree_touches_no_table(caller, active):
+def test_gossip_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
     digest = selectors.read().table.digest()
 
@@ -243,7 +241,7 @@ def test_gossip_between_two_that_agree_touches_no_table(caller, active):
     assert len(queries) == 0
 
 
-def test_a_heartbeat_from_a_stranger_says_so(caller, active):
+def test_heartbeat_from_unknown_node_reports_disagreement(caller, active):
     answer = caller.post("heartbeat", {"incarnation": 3})
 
     said = answer.json()
@@ -251,13 +249,13 @@ def test_a_heartbeat_from_a_stranger_says_so(caller, active):
     assert said == {"node_id": "node-1", "incarnation": 2, "agrees": False, "members": "node-1"}
 
 
-def test_gossip_from_one_that_knows_less_is_answered_with_the_table(caller, active):
+def test_gossip_from_outdated_node_returns_member_table(caller, active):
     answer = caller.post("gossip", {"incarnation": 1, "digest": "other"})
 
     assert [r["node_id"] for r in answer.json()["records"]] == ["node-1"]
 
 
-def test_sections_reach_who_asked_for_them(caller, active, hooks):
+def test_gossip_sections_reach_registered_handlers(caller, active, hooks):
     taken = []
     hooks.gossip_sections["frontiers"] = (
         dict,
@@ -269,7 +267,7 @@ def test_sections_reach_who_asked_for_them(caller, active, hooks):
     assert taken == [("node-2", {"1": 2})]
 
 
-def test_a_node_that_left_takes_nobody_in(caller, active):
+def test_departed_node_refuses_joins(caller, active):
     leaving.leave()
 
     answer = caller.post("join", {"record": record("node-2").to_json()})
@@ -277,7 +275,7 @@ def test_a_node_that_left_takes_nobody_in(caller, active):
     assert answer.status_code == 409
 
 
-def test_a_node_without_a_cluster_takes_nobody_in(caller, settings):
+def test_standalone_node_refuses_heartbeats(caller, settings):
     settings.RS3GW_CLUSTER_ENABLED = False
 
     assert caller.post("heartbeat", {"incarnation": 1}).status_code == 409

@@ -49,7 +49,7 @@ def aws_headers(path):
     return {"Host": "127.0.0.1", **request.headers}
 
 
-def test_neither_port_takes_the_signatures_of_the_other(ask, settings):
+def test_s3_and_cluster_ports_reject_each_others_signatures(ask, settings):
     node = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
 
     assert ask("cluster", PING, node.headers("GET", PING))[0] == 200
@@ -69,7 +69,7 @@ def views_of(patterns):
             yield pattern
 
 
-def test_no_path_of_the_cluster_port_answers_an_unsigned_request():
+def test_every_cluster_path_refuses_unsigned_requests():
     patterns = list(views_of(get_resolver("rs3gw.peer_urls").url_patterns))
     assert len(patterns) > 20
     for pattern, method in itertools.product(patterns, ("GET", "POST", "PUT", "DELETE")):

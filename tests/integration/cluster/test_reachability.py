@@ -17,7 +17,7 @@ from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
 
-def test_a_peer_that_another_member_reaches_is_suspect_and_not_failed(seeded, ticker, state_of):
+def test_indirectly_reachable_peer_is_suspect_not_failed(seeded, ticker, state_of):
     two, three = seeded("node-2", "node-3")
     three.reaches.add("node-2")
     two.is_down = True
@@ -29,7 +29,7 @@ def test_a_peer_that_another_member_reaches_is_suspect_and_not_failed(seeded, ti
     assert state_of("node-2") == NodeState.FAILED
 
 
-def test_a_dead_peer_fails_in_time_although_others_are_asked(seeded, ticker, state_of):
+def test_indirect_probes_do_not_delay_failure_detection(seeded, ticker, state_of):
     two, three = seeded("node-2", "node-3")
     ticker.run(5)
     two.is_down = True
@@ -38,7 +38,7 @@ def test_a_dead_peer_fails_in_time_although_others_are_asked(seeded, ticker, sta
     assert "probe" in [name for name, _ in three.received]
 
 
-def test_a_node_that_fails_again_and_again_is_held_back(seeded, ticker, settings, row_of):
+def test_flapping_node_stays_failed_during_hold_down(seeded, ticker, settings, row_of):
     settings.RS3GW_FLAP_LIMIT = 3
     two, _ = seeded("node-2", "node-3")
     for turn in range(1, 4):
@@ -57,7 +57,7 @@ def test_a_node_that_fails_again_and_again_is_held_back(seeded, ticker, settings
     assert last_seen.LAST_SEEN_STALE_INTERVALS > 1
 
 
-def test_a_probe_tells_who_answers(seeded):
+def test_probe_returns_reachable_nodes(seeded):
     two, three = seeded("node-2", "node-3")
     two.on_ping = lambda _: {"node_id": "node-2"}
     three.is_down = True
@@ -68,13 +68,13 @@ def test_a_probe_tells_who_answers(seeded):
             deliver(views.receive_probe, "node-3", nonsense)
 
 
-def test_without_a_cluster_nobody_is_probed(settings):
+def test_probe_fails_when_clustering_is_off(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
     with pytest.raises(ClusterConflict):
         deliver(views.receive_probe, "node-2", {"nodes": []})
 
 
-def test_the_view_of_this_node_and_of_others_make_a_matrix(seeded, ticker, admin_client):
+def test_reachability_matrix_combines_local_and_peer_views(seeded, ticker, admin_client):
     _, three = seeded("node-2", "node-3")
     three.is_down = True
     ticker.run(10)
@@ -89,7 +89,7 @@ def test_the_view_of_this_node_and_of_others_make_a_matrix(seeded, ticker, admin
     assert found["one_way"] == [["node-3", "node-1"]]
 
 
-def test_a_view_is_stored_again_only_if_it_changed_or_is_old(seeded):
+def test_peer_view_is_rewritten_only_when_changed_or_stale(seeded):
     seeded("node-2")
 
     def stored_after(*view, age_seconds=0):
@@ -104,7 +104,7 @@ def test_a_view_is_stored_again_only_if_it_changed_or_is_old(seeded):
     assert stored_after("suspect", True, 90.0) == ("suspect", 90.0)
 
 
-def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
+def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
     two, _ = seeded("node-2", "node-3")
     ticker.run(10)
     seen = {"node-2": ["alive", True, 1.5, 1_700_000_000_000]}
@@ -128,19 +128,19 @@ def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
         {"node-1": ["alive", True, -1, 1]},
     ],
 )
-def test_a_view_of_another_form_is_not_taken(seeded, section):
+def test_malformed_peer_view_is_ignored(seeded, section):
     seeded("node-2")
     reachability.consume("node-2", section)
     assert not PeerView.objects.filter(observer="node-2").exists()
 
 
-def test_own_word_about_oneself_comes_from_here_only(seeded):
+def test_gossip_cannot_overwrite_local_peer_view(seeded):
     seeded("node-2")
     reachability.consume("node-1", {"node-2": ["failed", False, 0, 1]})
     assert not PeerView.objects.filter(observer="node-1", liveness="failed").exists()
 
 
-def test_the_page_is_a_table(seeded, ticker, admin_client):
+def test_connections_page_shows_matrix_and_requires_login(seeded, ticker, admin_client):
     seeded("node-2", "node-3")
     ticker.run(5)
     page = admin_client.get(reverse("admin:cluster_peerview_changelist")).content.decode()

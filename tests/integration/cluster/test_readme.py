@@ -12,7 +12,7 @@ README = Path(cluster.__file__).parent / "README.md"
 _BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
-def test_the_examples_run(seeded, capsys):
+def test_readme_examples_run(seeded, capsys):
     seeded("node-2", "node-3")
     blocks = _BLOCK.findall(README.read_text(encoding="utf-8"))
     leaving = next(block for block in blocks if "node.leave()" in block)

@@ -45,7 +45,7 @@ def report(peer, status):
     peer.learn(replace(peer.table.get("node-1"), status=status))
 
 
-def test_a_restored_member_is_confirmed_once_the_original_has_failed(member, ticker, state_of):
+def test_restored_member_is_confirmed_once_the_original_has_failed(member, ticker, state_of):
     ticker.gossip()
     assert not confirmation.is_confirmed() and why_not_ready()
     assert member.table.get("node-1").facts.address == "node-1:9001"
@@ -54,7 +54,7 @@ def test_a_restored_member_is_confirmed_once_the_original_has_failed(member, tic
     assert confirmation.is_confirmed() and state_of() is NodeState.ACTIVE
 
 
-def test_a_trial_never_displaces_the_original(member, network, ticker):
+def test_trial_restore_never_displaces_original_node(member, network, ticker):
     original = network.add("node-1")
     ticker.gossip()
     assert "restored or copied" in selectors.read().closed_because and why_not_ready() == ""
@@ -72,7 +72,7 @@ def test_a_trial_never_displaces_the_original(member, network, ticker):
     assert [node.node_id for node in selectors.peers()] == ["node-2"]
 
 
-def test_unconfirmed_members_confirm_nobody(member, ticker):
+def test_unconfirmed_members_cannot_confirm_each_other(member, ticker):
     report(member, Status.FAILED)
     member.refusal = (503, b'{"code": "NodeUnconfirmed"}')
     ticker.gossip()
@@ -82,7 +82,7 @@ def test_unconfirmed_members_confirm_nobody(member, ticker):
     assert confirmation.is_confirmed()
 
 
-def test_a_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucket, member, ticker):
+def test_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucket, member, ticker):
     member.is_down = True
     ticker.gossip()
     assert selectors.read().is_apart
@@ -92,14 +92,14 @@ def test_a_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucke
     assert Bucket.objects.get().versioning == "Enabled"
 
 
-def test_a_node_that_the_region_does_not_know_needs_a_person(member, ticker):
+def test_restored_non_member_needs_manual_confirmation(member, ticker):
     member.table = Membership([member.own])
     ticker.gossip()
     assert "do not have it as a member" in confirmation.current_mark().obstacle
 
 
 @pytest.mark.parametrize("is_original_up", [True, False])
-def test_a_clone_with_a_new_address_is_noticed_by_its_original(
+def test_clone_with_a_new_address_is_noticed_by_its_original(
     seeded, network, settings, is_original_up
 ):
     seeded("node-2")

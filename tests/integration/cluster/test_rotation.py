@@ -30,9 +30,7 @@ def ping(secret):
     return answer.status_code if answer.status_code == 200 else answer.json()["code"]
 
 
-def test_a_secret_is_replaced_when_all_members_have_it_and_ended_when_all_sign_with_it(
-    seeded, ticker, settings
-):
+def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, settings):
     (peer,) = seeded("node-2")
     old = settings.RS3GW_CLUSTER_SECRET
     assert "All members sign with RS3GW_CLUSTER_SECRET" in say("status")
@@ -68,7 +66,7 @@ def test_a_secret_is_replaced_when_all_members_have_it_and_ended_when_all_sign_w
     assert "The rotation is finished" in say("status")
 
 
-def test_the_secret_is_replaced_from_the_page_of_nodes_and_by_rest(seeded, client):
+def test_secret_can_be_rotated_in_admin_and_by_rest(seeded, client):
     seeded("node-2")
     client.force_login(User.objects.create_superuser("root"))
     page = reverse("admin:cluster_node_changelist")
@@ -82,7 +80,7 @@ def test_the_secret_is_replaced_from_the_page_of_nodes_and_by_rest(seeded, clien
     assert client.post("/api/cluster/secret").status_code == 403
 
 
-def test_a_node_that_was_away_is_given_the_new_secret_by_hand(seeded, settings, monkeypatch):
+def test_node_that_missed_rotation_accepts_secret_manually(seeded, settings, monkeypatch):
     seeded()
     say("rotate")
     carried = say("export")
@@ -99,7 +97,7 @@ def test_a_node_that_was_away_is_given_the_new_secret_by_hand(seeded, settings, 
             say("take")
 
 
-def test_a_node_that_came_by_a_token_signs_with_what_it_was_given(settings, tmp_path):
+def test_node_joined_by_token_signs_with_granted_secret(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path
     later = "l" * 64
     given = join_grant.Grant(

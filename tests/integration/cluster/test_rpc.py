@@ -75,7 +75,7 @@ def peer(db):
         server.server_close()
 
 
-def test_answer_may_have_unknown_fields_and_lack_optional_ones(peer):
+def test_response_may_have_unknown_fields_and_lack_optional_ones(peer):
     assert call(peer(b'{"count": 2, "new": []}'), COUNT, ONE)["count"] == 2
 
 
@@ -84,7 +84,7 @@ def test_answer_may_have_unknown_fields_and_lack_optional_ones(peer):
     [b"", b"<html>", b"[]", b"{}", b'{"count": "2"}', b"[" * 100_000],
     ids=lambda body: body[:14].decode(),
 )
-def test_broken_answer_is_the_same_error_for_one_peer_and_for_many(peer, body):
+def test_call_and_call_many_report_malformed_response_alike(peer, body):
     broken = peer(body)
 
     with pytest.raises(BrokenAnswer):
@@ -93,7 +93,7 @@ def test_broken_answer_is_the_same_error_for_one_peer_and_for_many(peer, body):
     assert not recent_failures.has_failed(broken.name)
 
 
-def test_call_many_reports_each_peer_as_answer_or_error(peer):
+def test_call_many_reports_response_or_error_per_peer(peer):
     good, old, frozen = peer(), peer(status=404), peer(frozen=[COUNT.path])
     down = client_of("127.0.0.1:9")
 
@@ -108,7 +108,7 @@ def test_call_many_reports_each_peer_as_answer_or_error(peer):
     }
 
 
-def test_call_many_returns_as_soon_as_answers_are_enough(peer):
+def test_call_many_returns_once_it_has_enough_responses(peer):
     good, frozen = peer(), peer(frozen=[COUNT.path])
 
     replies = call_many([frozen, good], COUNT, ONE, until=bool, timeout_seconds=30)
@@ -130,7 +130,7 @@ def test_frozen_endpoint_delays_neither_other_peers_nor_other_endpoints(peer):
     assert names.count(f"call-{frozen.name}") == peer_threads.THREADS_MAX + 1
 
 
-def test_timeout_marks_peer_as_failing_only_for_requests_that_wait_no_longer(peer):
+def test_timeout_marks_peer_failing_only_for_equal_or_shorter_timeouts(peer):
     slow = peer(frozen=[COUNT.path])
     with pytest.raises(PeerTimeout):
         call(slow, COUNT, ONE, timeout_seconds=0.05)
@@ -141,7 +141,7 @@ def test_timeout_marks_peer_as_failing_only_for_requests_that_wait_no_longer(pee
     assert not recent_failures.is_failing(slow.name, within_seconds=60)
 
 
-def test_group_falls_back_to_the_next_node_and_then_asks_it_first(peer):
+def test_peer_group_fails_over_and_prefers_working_node(peer):
     nodes = [peer(frozen=[COUNT.path]), peer()]
 
     assert call(PeerGroup("west", nodes, node_timeout_seconds=0.5), COUNT, ONE) == {"count": 2}

@@ -15,7 +15,7 @@ def with_seeds(settings):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001", "node-3:9001", "node-1:9001"]
 
 
-def test_a_node_with_nobody_to_find_is_active_at_once():
+def test_node_without_seeds_is_active_immediately():
     node = joining.start()
 
     assert node.state is NodeState.ACTIVE
@@ -24,12 +24,12 @@ def test_a_node_with_nobody_to_find_is_active_at_once():
     assert selectors.is_quorum_available()
 
 
-def test_before_the_first_start_a_node_is_starting():
+def test_state_before_first_start_is_starting():
     assert selectors.self_info().state is NodeState.STARTING
     assert selectors.registered() == []
 
 
-def test_a_node_without_a_cluster_is_complete(settings, ticker):
+def test_standalone_node_is_active_with_quorum_of_one(settings, ticker):
     settings.RS3GW_CLUSTER_ENABLED = False
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001"]
     before = [node.state for node in selectors.members()]
@@ -44,7 +44,7 @@ def test_a_node_without_a_cluster_is_complete(settings, ticker):
     assert joining.start().state is NodeState.ACTIVE
 
 
-def test_a_lonely_node_with_seeds_does_not_elect_itself(with_seeds, network, ticker, state_of):
+def test_node_with_unreachable_seeds_stays_starting(with_seeds, network, ticker, state_of):
     joining.start()
     ticker.run(10)
 
@@ -53,7 +53,7 @@ def test_a_lonely_node_with_seeds_does_not_elect_itself(with_seeds, network, tic
     assert not selectors.is_quorum_available()
 
 
-def test_it_keeps_trying_until_a_seed_is_there(with_seeds, network, ticker, state_of):
+def test_node_retries_until_seed_is_reachable(with_seeds, network, ticker, state_of):
     joining.start()
     ticker.run(3)
     seed = network.add("node-2")
@@ -75,7 +75,7 @@ def test_nodes_that_start_together_do_not_wait_for_each_other(
     assert state_of() is NodeState.ACTIVE
 
 
-def test_the_seeds_share_the_whole_topology(with_seeds, network, ticker):
+def test_node_learns_all_members_from_seed(with_seeds, network, ticker):
     network.add("node-2")
     network.add("node-4")
     network.introduce()
@@ -86,9 +86,7 @@ def test_the_seeds_share_the_whole_topology(with_seeds, network, ticker):
     assert SeedContact.objects.get().node_id == "node-2"
 
 
-def test_a_new_node_copies_what_the_region_holds_before_it_is_active(
-    with_seeds, network, ticker, hooks
-):
+def test_new_node_copies_data_before_becoming_active(with_seeds, network, ticker, hooks):
     network.add("node-2")
     seen = []
 
@@ -104,9 +102,7 @@ def test_a_new_node_copies_what_the_region_holds_before_it_is_active(
     assert selectors.read().own.state is NodeState.ACTIVE
 
 
-def test_a_copy_that_breaks_off_is_tried_again_from_the_next_member(
-    with_seeds, network, ticker, hooks, state_of
-):
+def test_interrupted_copy_is_retried_from_next_member(with_seeds, network, ticker, hooks, state_of):
     network.add("node-2")
     network.add("node-3")
     network.introduce()
@@ -127,7 +123,7 @@ def test_a_copy_that_breaks_off_is_tried_again_from_the_next_member(
     assert sorted(asked) == ["node-2", "node-3"]
 
 
-def test_a_restart_comes_back_without_a_copy_and_beats_the_rumour_of_its_failure(
+def test_restarted_node_skips_copy_and_refutes_failure_rumour(
     seeded, network, ticker, hooks, state_of
 ):
     (seed,) = seeded("node-2")
@@ -142,7 +138,7 @@ def test_a_restart_comes_back_without_a_copy_and_beats_the_rumour_of_its_failure
     assert seed.table.get("node-1").incarnation == member_table.own_row().incarnation
 
 
-def test_a_member_stays_counted_while_it_restarts(seeded):
+def test_restart_does_not_change_quorum_size(seeded):
     seeded("node-2", "node-3", "node-4", "node-5")
     assert selectors.quorum_size() == 5
 
@@ -154,7 +150,7 @@ def test_a_member_stays_counted_while_it_restarts(seeded):
     assert len(selectors.routable()) == 4
 
 
-def test_a_restart_while_everyone_else_is_down_goes_on_alone(seeded, network, ticker, state_of):
+def test_member_restarts_while_all_peers_are_down(seeded, network, ticker, state_of):
     peers = seeded("node-2", "node-3")
     for peer in peers:
         peer.is_down = True
@@ -167,7 +163,7 @@ def test_a_restart_while_everyone_else_is_down_goes_on_alone(seeded, network, ti
     assert not selectors.is_quorum_available()
 
 
-def test_a_new_disk_joins_again_and_outbids_what_is_remembered_of_the_old_one(
+def test_node_with_new_disk_rejoins_with_higher_incarnation(
     seeded, network, ticker, hooks, state_of
 ):
     (seed,) = seeded("node-2")
@@ -187,7 +183,7 @@ def test_a_new_disk_joins_again_and_outbids_what_is_remembered_of_the_old_one(
     assert seed.table.get("node-1").facts.actor == old_actor + 256
 
 
-def test_a_seed_known_by_another_name_is_counted_once(settings, network, ticker):
+def test_seed_known_by_another_name_is_counted_once(settings, network, ticker):
     settings.RS3GW_CLUSTER_SEED_NODES = ["alias:9001"]
     seed = network.add("node-2", address="127.0.0.2:9")
     network.peers["alias:9001"] = seed
@@ -200,7 +196,7 @@ def test_a_seed_known_by_another_name_is_counted_once(settings, network, ticker)
     assert SeedContact.objects.get().node_id == "node-2"
 
 
-def test_a_name_that_is_taken_is_refused_by_the_seed(with_seeds, network, ticker, state_of):
+def test_seed_refuses_duplicate_node_id(with_seeds, network, ticker, state_of):
     seed = network.add("node-2")
     seed.refusal = (409, b'{"code": "NodeIdTaken"}')
     joining.start()
@@ -209,7 +205,7 @@ def test_a_name_that_is_taken_is_refused_by_the_seed(with_seeds, network, ticker
     assert state_of() is NodeState.STARTING
 
 
-def test_a_seed_that_answers_nonsense_is_no_seed(with_seeds, network, ticker, state_of):
+def test_seed_with_malformed_response_is_ignored(with_seeds, network, ticker, state_of):
     seed = network.add("node-2")
     seed.handle = lambda path, data: ["what?"]
     joining.start()
@@ -218,7 +214,7 @@ def test_a_seed_that_answers_nonsense_is_no_seed(with_seeds, network, ticker, st
     assert state_of() is NodeState.STARTING
 
 
-def test_every_step_is_in_the_history(with_seeds, network, ticker):
+def test_every_state_transition_is_recorded(with_seeds, network, ticker):
     network.add("node-2")
     joining.start()
     ticker.run(1)
@@ -227,7 +223,7 @@ def test_every_step_is_in_the_history(with_seeds, network, ticker):
     assert [step.new for step in steps] == ["starting", "joining", "active"]
 
 
-def test_a_worker_that_is_up_first_starts_the_node(with_seeds, network, ticker, state_of):
+def test_worker_starts_node_if_it_runs_first(with_seeds, network, ticker, state_of):
     network.add("node-2")
     ticker.run(1)
 

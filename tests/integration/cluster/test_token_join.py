@@ -76,7 +76,7 @@ def enter(said=None, seeds=("node-2:9001",), token=TOKEN):
     return token_join.enter(token, seeds, report=(said if said is not None else []).append)
 
 
-def test_a_node_waits_and_keeps_what_it_is_given(member, settings, tmp_path):
+def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
     member.answers = [WAITING, WAITING, lets_in]
     said = []
 
@@ -93,7 +93,7 @@ def test_a_node_waits_and_keeps_what_it_is_given(member, settings, tmp_path):
     assert said[-1] == "Joined us-east-1, approved by ann on node-2."
 
 
-def test_a_node_takes_over_how_its_region_keeps_writes(member, tmp_path, monkeypatch):
+def test_node_adopts_replication_settings_of_region(member, tmp_path, monkeypatch):
     region = {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3", "NEWER": "1"}
     member.answers = [lambda body: lets_in(body, settings=region)]
     enter()
@@ -113,7 +113,7 @@ def test_a_node_takes_over_how_its_region_keeps_writes(member, tmp_path, monkeyp
         env.use_region_values({})
 
 
-def test_a_node_that_is_set_to_keep_writes_otherwise_stays_out(member, monkeypatch, tmp_path):
+def test_node_with_conflicting_replication_mode_does_not_join(member, monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_REPLICATION_MODE", "async")
     member.answers = [lambda body: lets_in(body, settings={"RS3GW_REPLICATION_MODE": "quorum"})]
     with pytest.raises(ClusterConflict, match="MODE is async on this node and quorum in the reg"):
@@ -125,7 +125,7 @@ def test_a_node_that_is_set_to_keep_writes_otherwise_stays_out(member, monkeypat
     assert len({body["public_key"] for _, body in member.asked}) == 1
 
 
-def test_a_node_that_is_started_again_is_still_the_same(member):
+def test_repeated_join_reuses_public_key(member):
     member.answers = [WAITING, refusal(409, "NodeIdTaken", "Give another name.")]
     with pytest.raises(TokenRefused, match="another name"):
         enter()
@@ -135,14 +135,14 @@ def test_a_node_that_is_started_again_is_still_the_same(member):
     assert len({body["public_key"] for _, body in member.asked}) == 1
 
 
-def test_the_next_seed_is_asked_when_one_is_down(member):
+def test_join_falls_back_to_next_seed(member):
     member.answers = [PeerUnreachable("node-2:9001 does not answer"), lets_in]
 
     assert enter(seeds=["node-2:9001", "node-3:9001"]).region == "us-east-1"
     assert [address for address, _ in member.asked] == ["node-2:9001", "node-3:9001"]
 
 
-def test_a_token_that_no_seed_knows_is_doubted_for_a_moment_only(member):
+def test_unknown_token_is_retried_briefly_then_refused(member):
     member.answers = [refusal(401, "NoSuchToken", "No such token here.")]
 
     with pytest.raises(TokenRefused, match="No such token here"):
@@ -150,14 +150,14 @@ def test_a_token_that_no_seed_knows_is_doubted_for_a_moment_only(member):
     assert len(member.asked) > 5
 
 
-def test_a_node_gives_up_when_nobody_answers(member):
+def test_join_fails_when_no_seed_responds(member):
     member.answers = [PeerUnreachable("node-2:9001 does not answer")]
 
     with pytest.raises(TokenRefused, match="does not answer"):
         enter()
 
 
-def test_a_member_that_cannot_decide_now_is_asked_again(member):
+def test_join_is_retried_while_member_cannot_decide(member):
     member.answers = [refusal(503, "NotNow", "No majority.")] * 100 + [lets_in]
 
     assert enter().region == "us-east-1"
@@ -171,7 +171,7 @@ def test_a_member_that_cannot_decide_now_is_asked_again(member):
         (lambda body: {**lets_in(body), "public_key": "zz"}, "not encrypted by a member"),
     ],
 )
-def test_an_answer_of_somebody_else_is_not_believed(member, tmp_path, answer, said):
+def test_unauthentic_join_response_is_rejected(member, tmp_path, answer, said):
     member.answers = [answer]
 
     with pytest.raises(TokenRefused, match=said):
@@ -179,7 +179,7 @@ def test_an_answer_of_somebody_else_is_not_believed(member, tmp_path, answer, sa
     assert not join_grant.is_kept(tmp_path)
 
 
-def test_a_node_that_cannot_join_by_a_token_is_told_before_it_asks(member, settings):
+def test_join_preconditions_are_checked_before_any_request(member, settings):
     with pytest.raises(BadToken):
         enter(token="rs3gw-join.short")
     with pytest.raises(ClusterConflict, match="--seed"):
@@ -200,7 +200,7 @@ def test_a_node_that_cannot_join_by_a_token_is_told_before_it_asks(member, setti
         enter()
 
 
-def test_the_command_joins_a_new_node_and_asks_for_a_token(member, settings):
+def test_join_command_requires_token_and_joins_new_node(member, settings):
     member.answers = [lets_in]
     out = StringIO()
     with pytest.raises(CommandError, match="join_token create"):

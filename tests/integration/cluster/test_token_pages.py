@@ -46,7 +46,7 @@ def _make(browser):
     return browser.post(reverse("admin:cluster_jointoken_add"), words)
 
 
-def test_a_token_is_made_in_the_admin_and_shown_once(seeded, browser):
+def test_admin_creates_token_and_shows_it_once(seeded, browser):
     seeded("node-2")
 
     page = _make(browser)
@@ -59,7 +59,7 @@ def test_a_token_is_made_in_the_admin_and_shown_once(seeded, browser):
     assert token not in browser.get(reverse(LIST)).content.decode()
 
 
-def test_a_waiting_node_is_approved_in_the_admin(seeded, browser):
+def test_waiting_node_is_approved_in_the_admin(seeded, browser):
     seeded()
     new = Newcomer(dict(_make(browser).context["values"])["Token"])
     new.ask()
@@ -77,7 +77,7 @@ def test_a_waiting_node_is_approved_in_the_admin(seeded, browser):
     assert b'name="_save"' not in shown.content
 
 
-def test_a_waiting_node_is_refused_in_the_admin(seeded, browser):
+def test_waiting_node_is_refused_in_the_admin(seeded, browser):
     seeded()
     new = Newcomer(dict(_make(browser).context["values"])["Token"])
 
@@ -87,7 +87,7 @@ def test_a_waiting_node_is_refused_in_the_admin(seeded, browser):
     assert new.ask().status_code == 409
 
 
-def test_only_who_may_let_nodes_in_makes_tokens(seeded, client):
+def test_creating_token_requires_permission(seeded, client):
     seeded()
     user = User.objects.create_user("viewer", is_staff=True)
     user.user_permissions.add(Permission.objects.get(codename="view_jointoken"))
@@ -99,7 +99,7 @@ def test_only_who_may_let_nodes_in_makes_tokens(seeded, client):
     assert _make(client).status_code == 200
 
 
-def test_a_node_is_let_in_by_rest(seeded, administrator):
+def test_rest_creates_token_and_approves_node(seeded, administrator):
     seeded()
     made = administrator.post("/api/cluster/join-tokens", {"expires_seconds": 600}, format="json")
     path = f"/api/cluster/join-tokens/{made.json()['token_id']}"
@@ -115,7 +115,7 @@ def test_a_node_is_let_in_by_rest(seeded, administrator):
     assert "sealed" in new.ask().json()
 
 
-def test_rest_refuses_revokes_and_keeps_others_out(seeded, administrator):
+def test_rest_refuses_nodes_revokes_tokens_and_checks_permissions(seeded, administrator):
     seeded()
     path = "/api/cluster/join-tokens"
     ids = [administrator.post(path, {}, format="json").json()["token_id"] for _ in range(2)]
@@ -128,7 +128,7 @@ def test_rest_refuses_revokes_and_keeps_others_out(seeded, administrator):
     assert APIClient().post(f"{path}/{ids[1]}/revoke").status_code in {401, 403}
 
 
-def test_a_node_is_let_in_from_the_command_line(seeded):
+def test_command_creates_token_and_approves_node(seeded):
     seeded()
     made = json.loads(_run("create", "--expires", "2h", "--json"))
     new = Newcomer(made["token"])
@@ -141,7 +141,7 @@ def test_a_node_is_let_in_from_the_command_line(seeded):
     assert "sealed" in new.ask().json()
 
 
-def test_the_command_says_what_to_run_and_what_it_cannot_do(seeded):
+def test_token_command_prints_join_command_and_errors(seeded):
     seeded()
 
     said = _run("create", "--approved")

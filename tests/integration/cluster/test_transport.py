@@ -77,7 +77,7 @@ def client(server):
     return PeerClient(f"127.0.0.1:{server.server_port}")
 
 
-def test_a_request_and_its_answer(client, server):
+def test_request_returns_status_headers_and_body(client, server):
     answer = client.request("POST", "/echo?x=1", body=b"hello")
 
     assert (answer.status, answer.body) == (200, b"echo:hello")
@@ -87,7 +87,7 @@ def test_a_request_and_its_answer(client, server):
     assert headers["Content-Type"] == "application/json"
 
 
-def test_the_time_until_the_answer_can_be_used(client, server):
+def test_callback_runs_while_waiting_for_response(client, server):
     seen = []
     client.request("POST", "/echo", body=b"hello", meanwhile=lambda: seen.append(True))
     assert seen == [True]
@@ -108,7 +108,7 @@ def test_every_request_is_signed(client, server, settings):
     assert proven.scope == conf.cluster_id()
 
 
-def test_another_scope_is_signed_with_its_secret(server):
+def test_request_is_signed_with_secret_of_its_scope(server):
     far = PeerClient(f"127.0.0.1:{server.server_port}", scope="pair:eu", secret="s" * 40)
     far.request("GET", "/echo")
     _, path, headers, _ = server.seen[0]
@@ -123,7 +123,7 @@ def test_another_scope_is_signed_with_its_secret(server):
     assert proven.scope == "pair:eu"
 
 
-def test_a_region_at_a_forbidden_address_is_sent_nothing(server, monkeypatch):
+def test_no_request_is_sent_to_forbidden_region_address(server, monkeypatch):
     # Regions may be on loopback; withdraw that, so that the test's own server is forbidden.
     monkeypatch.setattr(
         "cluster.connections.refusal_of", lambda address, _: refusal_of(address, ())
@@ -135,7 +135,7 @@ def test_a_region_at_a_forbidden_address_is_sent_nothing(server, monkeypatch):
     assert server.seen == []
 
 
-def test_connections_are_kept_and_shared(client, server):
+def test_connections_are_pooled_and_reused(client, server):
     for _ in range(5):
         client.request("GET", "/echo")
     PeerClient(client.address).request("GET", "/echo")
@@ -143,7 +143,7 @@ def test_connections_are_kept_and_shared(client, server):
     assert server.connections == 1
 
 
-def test_a_connection_that_the_peer_closed_is_replaced_without_notice(client, server):
+def test_connection_closed_by_peer_is_replaced_transparently(client, server):
     client.request("GET", "/close-silently")
     answer = client.request("POST", "/echo", body=b"again")
 
@@ -151,7 +151,7 @@ def test_a_connection_that_the_peer_closed_is_replaced_without_notice(client, se
     assert server.connections == 2
 
 
-def test_an_idle_connection_is_not_kept_for_ever(client, server, monkeypatch):
+def test_idle_connection_expires(client, server, monkeypatch):
     client.request("GET", "/echo")
     monkeypatch.setattr(connections, "IDLE_SECONDS_MAX", -1.0)
     client.request("GET", "/echo")
@@ -159,7 +159,7 @@ def test_an_idle_connection_is_not_kept_for_ever(client, server, monkeypatch):
     assert server.connections == 2
 
 
-def test_few_idle_connections_are_kept(client, server, monkeypatch):
+def test_idle_connection_count_is_limited(client, server, monkeypatch):
     monkeypatch.setattr(connections, "IDLE_CONNECTIONS_MAX", 2)
     threads = [threading.Thread(target=client.request, args=("GET", "/echo")) for _ in range(8)]
     for thread in threads:
@@ -170,7 +170,7 @@ def test_few_idle_connections_are_kept(client, server, monkeypatch):
     assert len(connections.pool._idle[client.address]) <= 2
 
 
-def test_an_error_answer_is_a_refusal_with_its_body(client, server):
+def test_error_response_raises_peer_refused_with_body(client, server):
     with pytest.raises(PeerRefused) as caught:
         client.request("GET", "/teapot")
 
@@ -181,12 +181,12 @@ def test_an_error_answer_is_a_refusal_with_its_body(client, server):
     assert server.connections == 1
 
 
-def test_nobody_there_is_unreachable():
+def test_closed_port_raises_peer_unreachable():
     with pytest.raises(PeerUnreachable):
         PeerClient(f"127.0.0.1:{free_port()}").request("GET", "/", timeout_seconds=1)
 
 
-def test_a_peer_that_hangs_is_unreachable_after_the_timeout():
+def test_peer_that_hangs_is_unreachable_after_the_timeout():
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         silent.listen()
@@ -198,21 +198,21 @@ def test_a_peer_that_hangs_is_unreachable_after_the_timeout():
         assert clock.monotonic() - began < 2 * patience()
 
 
-def test_an_answer_that_breaks_off_is_no_answer(client):
+def test_truncated_response_raises_peer_unreachable(client):
     with pytest.raises(PeerUnreachable):
         client.request("GET", "/broken")
     with pytest.raises(PeerUnreachable), client.open_stream("/broken") as stream:
         list(stream)
 
 
-def test_an_answer_over_the_limit_is_refused(client, monkeypatch):
+def test_oversized_response_is_refused(client, monkeypatch):
     monkeypatch.setattr(transport, "RESPONSE_BYTES_MAX", 1000)
 
     with pytest.raises(transport.PeerError, match="more than"):
         client.request("GET", "/big")
 
 
-def test_a_body_is_streamed_out(client, server):
+def test_request_body_is_streamed(client, server):
     pieces = (b"x" * 1000 for _ in range(300))
     answer = client.send_stream("PUT", "/echo", pieces, 300_000)
 
@@ -222,7 +222,7 @@ def test_a_body_is_streamed_out(client, server):
     assert headers["X-Rs3gw-Body"] == UNSIGNED_BODY
 
 
-def test_a_body_of_unknown_size_is_framed_in_one_way_only(client, server):
+def test_body_of_unknown_size_is_chunked_without_content_length(client, server):
     answer = client.send_stream("PUT", "/echo", iter([b"one", b"", b"two"]), None)
 
     assert answer.body == b"echo:onetwo"
@@ -232,12 +232,12 @@ def test_a_body_of_unknown_size_is_framed_in_one_way_only(client, server):
     assert "Content-Length" not in headers
 
 
-def test_a_refusal_of_a_stream_is_a_refusal(client):
+def test_rejected_streaming_upload_raises_peer_refused(client):
     with pytest.raises(PeerRefused):
         client.send_stream("PUT", "/teapot", [b"x"], 1)
 
 
-def test_a_body_is_streamed_in_and_its_connection_kept(client, server):
+def test_response_is_streamed_and_connection_reused(client, server):
     with client.open_stream("/big", start=5, length=10) as stream:
         assert b"".join(stream) == b"abc" * 200_000
         assert stream.status == 200
@@ -248,7 +248,7 @@ def test_a_body_is_streamed_in_and_its_connection_kept(client, server):
     assert server.connections == 1
 
 
-def test_a_stream_that_is_not_read_to_its_end_costs_its_connection(client, server):
+def test_partly_read_stream_discards_connection(client, server):
     with client.open_stream("/big") as stream:
         next(iter(stream))
     client.request("GET", "/echo")
@@ -256,12 +256,12 @@ def test_a_stream_that_is_not_read_to_its_end_costs_its_connection(client, serve
     assert server.connections == 2
 
 
-def test_a_stream_of_an_error_is_a_refusal(client):
+def test_open_stream_raises_peer_refused_on_error_status(client):
     with pytest.raises(PeerRefused), client.open_stream("/teapot"):
         pytest.fail("there is nothing to read")
 
 
-def test_a_request_proves_the_writer_id_and_the_epoch(server, client, settings):
+def test_signature_covers_writer_id_and_epoch(server, client, settings):
     conf.epoch.known = 7
     try:
         client.request("GET", "/echo")
@@ -279,7 +279,7 @@ def test_a_request_proves_the_writer_id_and_the_epoch(server, client, settings):
     assert (proven.actor, proven.epoch) == (identity.load().actor, 7)
 
 
-def test_another_region_is_not_told_the_writer_id(server):
+def test_writer_id_is_not_sent_to_other_regions(server):
     address = f"127.0.0.1:{server.server_port}"
     PeerClient(address, scope="pair:us-east-1", secret="s" * 40).request("GET", "/echo")
 
@@ -288,7 +288,7 @@ def test_another_region_is_not_told_the_writer_id(server):
 
 
 @pytest.mark.parametrize("scope", [None, "pair:us-east-1"])
-def test_a_refusal_as_removed_is_passed_on_when_a_member_says_it(server, scope, monkeypatch):
+def test_only_421_from_member_triggers_removal_callback(server, scope, monkeypatch):
     server.answers = lambda path, body: (421, b'{"code": "removed"}', None)
     heard = []
     monkeypatch.setattr(transport, "refused_as_removed", heard.append)

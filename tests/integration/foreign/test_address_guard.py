@@ -75,7 +75,7 @@ def access(trap, name=NAME):
     )
 
 
-def test_a_name_that_changes_its_mind_after_the_check_is_sent_nothing(settings, trap, names):
+def test_dns_rebinding_after_address_check_is_blocked(settings, trap, names):
     # It leads to the same place all the time. That may be sent to at the check, and not later.
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     client = endpoint.open_client(access(trap))
@@ -86,7 +86,7 @@ def test_a_name_that_changes_its_mind_after_the_check_is_sent_nothing(settings, 
     assert trap.heard == b""
 
 
-def test_an_answer_sends_no_request_to_another_host(settings, trap, names):
+def test_response_cannot_redirect_requests_to_another_host(settings, trap, names):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     client = endpoint.open_client(access(trap, "far.test"))
     with pytest.raises(DestinationRefused):

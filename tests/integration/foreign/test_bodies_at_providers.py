@@ -55,7 +55,7 @@ def kept(server):
 
 
 @pytest.mark.parametrize("name", PROVIDERS)
-def test_bodies_of_any_size_are_kept_at_every_provider(keep, monkeypatch, name):
+def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name):
     server = keep(name)
     monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
     large = os.urandom(11 * MIB)
@@ -75,7 +75,7 @@ def test_bodies_of_any_size_are_kept_at_every_provider(keep, monkeypatch, name):
 
 
 @pytest.mark.parametrize("size_bytes", [300_000, 11 * MIB])
-def test_a_file_that_has_rotted_is_not_sent(keep, monkeypatch, size_bytes):
+def test_corrupt_file_is_not_uploaded(keep, monkeypatch, size_bytes):
     server = keep("B2")
     monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
     data = os.urandom(size_bytes)
@@ -89,7 +89,7 @@ def test_a_file_that_has_rotted_is_not_sent(keep, monkeypatch, size_bytes):
 
 
 @pytest.mark.parametrize("name", ["amazon", "amazon with KMS", "B2"])
-def test_a_body_that_an_endpoint_stores_otherwise_stays_here(keep, name):
+def test_body_corrupted_by_endpoint_stays_local(keep, name):
     server = keep(name)
     put("first", DATA[2:])
     server.damage = lambda _, body: bytes([body[0] ^ 1]) + body[1:]

@@ -31,7 +31,7 @@ def operator(client, node):
     return client
 
 
-def test_every_feature_is_tried_and_nothing_is_left(far):
+def test_connection_test_tries_every_feature_and_cleans_up(far):
     far.send()
     test = run_region_test(region(), author="olga")
     found = verdicts(test)
@@ -44,7 +44,7 @@ def test_every_feature_is_tried_and_nothing_is_left(far):
     assert RegionTest.objects.get().asked_by == "olga"
 
 
-def test_a_region_without_rules_is_tried_in_a_bucket_that_goes_again(node, server):
+def test_region_without_rules_is_tested_in_temporary_bucket(node, server):
     from tests.integration.foreign.conftest import Far
 
     far = Far(server)
@@ -53,7 +53,7 @@ def test_a_region_without_rules_is_tried_in_a_bucket_that_goes_again(node, serve
     assert len(far.client.list_buckets()["Buckets"]) == before
 
 
-def test_wrong_credentials_and_dead_endpoints_are_named(far, server):
+def test_wrong_credentials_and_dead_endpoints_are_reported(far, server):
     far.save(
         access_key="RSNOBODY", secret_key="0" * 30, endpoints=[server.url, "http://127.0.0.1:9"]
     )
@@ -64,7 +64,7 @@ def test_wrong_credentials_and_dead_endpoints_are_named(far, server):
     assert "does not answer" in second["found"]
 
 
-def test_the_command_prints_each_check_and_fails_with_the_region(far):
+def test_command_prints_each_check_and_fails_for_broken_region(far):
     far.send()
     out = StringIO()
     call_command("region_test", "far", "--json", stdout=out)
@@ -76,7 +76,7 @@ def test_the_command_prints_each_check_and_fails_with_the_region(far):
     assert "Nothing is sent through this endpoint." in out.getvalue()
 
 
-def test_the_admin_and_the_api_test_a_region_and_show_the_outcome(far, operator):
+def test_admin_and_the_api_test_a_region_and_show_the_outcome(far, operator):
     far.send()
     page = reverse("admin:replication_replicationregion_change", args=[region().pk])
     assert "Test connection" in operator.get(page).content.decode()
@@ -93,7 +93,7 @@ def test_the_admin_and_the_api_test_a_region_and_show_the_outcome(far, operator)
     assert stored["has_credentials"] and not {"access_key", "secret_key"} & set(stored)
 
 
-def test_an_s3_region_is_made_and_changed_by_rest_and_never_tells_its_keys(node, operator, server):
+def test_rest_creates_and_updates_s3_region_without_exposing_keys(node, operator, server):
     wish = {
         "name": "archive",
         "kind": "s3",
@@ -116,7 +116,7 @@ def test_an_s3_region_is_made_and_changed_by_rest_and_never_tells_its_keys(node,
     assert "very secret" not in events
 
 
-def test_an_s3_region_is_made_and_changed_in_the_admin(operator, server):
+def test_admin_creates_and_updates_s3_region(operator, server):
     form = {
         "name": "archive",
         "kind": "s3",
@@ -140,7 +140,7 @@ def test_an_s3_region_is_made_and_changed_in_the_admin(operator, server):
     assert saved.label == "Cold" and saved.sealed_credentials
 
 
-def test_a_region_of_nodes_is_tested_too(node):
+def test_connection_test_supports_rs3gw_regions(node):
     near = region_writes.save_region(name="near", endpoints=["127.0.0.1:9"], pairing_key="k" * 40)
     test = run_region_test(near)
     assert verdict_of(test) is Verdict.FAILED

@@ -20,7 +20,7 @@ def look():
     return unconfirmed.recheck_due()
 
 
-def test_wrong_credentials_stop_the_link_and_say_so(far):
+def test_wrong_credentials_stop_link_with_config_error(far):
     far.save(access_key="RSNOBODY", secret_key="0" * 30)
     far.put("k")
     far.send()
@@ -34,7 +34,7 @@ def test_wrong_credentials_stop_the_link_and_say_so(far):
     assert link().state == "closed"
 
 
-def test_a_region_on_this_machine_needs_the_consent_of_the_settings(far, settings):
+def test_loopback_region_requires_local_targets_setting(far, settings):
     settings.RS3GW_LOCAL_TARGETS = []
     far.put("k")
     far.send()
@@ -43,14 +43,14 @@ def test_a_region_on_this_machine_needs_the_consent_of_the_settings(far, setting
     assert far.head("k") is None
 
 
-def test_the_next_endpoint_is_taken_when_the_first_does_not_answer(far, server):
+def test_unresponsive_endpoint_fails_over_to_next(far, server):
     far.save(endpoints=["http://127.0.0.1:9", server.url])
     far.put("k")
     far.send()
     assert far.read("k") == b"x"
 
 
-def test_a_region_that_does_not_answer_gets_its_changes_afterwards(far, server):
+def test_unreachable_region_receives_changes_after_recovery(far, server):
     far.save(endpoints=["http://127.0.0.1:9"])
     far.put("k")
     far.send()
@@ -62,7 +62,7 @@ def test_a_region_that_does_not_answer_gets_its_changes_afterwards(far, server):
     assert far.read("k") == b"x"
 
 
-def test_what_is_sent_without_a_majority_is_looked_at_again(far, monkeypatch):
+def test_key_sent_without_quorum_is_rechecked(far, monkeypatch):
     claimed = quorum_reads.claimed
 
     @contextlib.contextmanager
@@ -83,7 +83,7 @@ def test_what_is_sent_without_a_majority_is_looked_at_again(far, monkeypatch):
     assert not UnconfirmedKey.objects.exists()
 
 
-def test_what_another_region_sent_at_the_same_moment_does_not_stay(far):
+def test_older_concurrent_copy_from_another_region_is_overwritten(far):
     agreed = {"regions": 1}
     RegionPairing.objects.create(region="eu-west-1", shares=agreed, their_shares=agreed)
     far.put("k", b"newer")
@@ -96,7 +96,7 @@ def test_what_another_region_sent_at_the_same_moment_does_not_stay(far):
     assert not UnconfirmedKey.objects.exists()
 
 
-def test_a_later_write_that_this_node_has_not_heard_of_stays(far):
+def test_newer_remote_copy_unknown_to_this_node_is_kept(far):
     far.put("k", b"ours")
     later = copy_of(far, hlc.pack(clock.now_ms() + 5000))
     far.client.create_bucket(Bucket=far.bucket.name)
@@ -115,6 +115,6 @@ def copy_of(far, stamp):
     return {IDENTITY_NAME: identity.to_text()}
 
 
-def test_a_bucket_that_is_made_here_is_made_there(far):
+def test_bucket_creation_is_replicated(far):
     far.send()
     assert far.bucket.name in {b["Name"] for b in far.client.list_buckets()["Buckets"]}

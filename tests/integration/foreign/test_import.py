@@ -96,7 +96,7 @@ def use_early(origin):
     return s3
 
 
-def test_a_bucket_moves_here_while_clients_use_it(origin):
+def test_bucket_is_usable_during_import(origin):
     origin.put(
         "a/ä b+c",
         b"hello",
@@ -143,7 +143,7 @@ def test_a_bucket_moves_here_while_clients_use_it(origin):
         s3.get_object(Bucket="here", Key="too late")
 
 
-def test_a_reader_is_served_while_somebody_else_brings_the_same_object(origin, monkeypatch):
+def test_read_succeeds_during_concurrent_import_of_same_object(origin, monkeypatch):
     def is_busy(*_):
         raise KeyClaimed
 
@@ -156,7 +156,7 @@ def test_a_reader_is_served_while_somebody_else_brings_the_same_object(origin, m
     assert entry_of("wanted") is None
 
 
-def test_versions_come_in_their_order_and_once_and_as_their_bucket_keeps_them(origin):
+def test_versions_are_imported_once_in_order_with_bucket_encryption(origin):
     s3 = client_of_views()
     s3.create_bucket(Bucket="here")
     by_default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
@@ -186,7 +186,7 @@ def test_versions_come_in_their_order_and_once_and_as_their_bucket_keeps_them(or
     assert job.causes == {}
 
 
-def test_an_import_rests_and_ends_as_it_is_told(origin):
+def test_import_can_be_paused_resumed_and_cancelled(origin):
     origin.put("k", b"x")
     job = begin(origin)
     controls.pause(job, author="ann")
@@ -203,7 +203,7 @@ def test_an_import_rests_and_ends_as_it_is_told(origin):
     assert go_on(job).state == "cancelled"
 
 
-def test_imports_are_steered_by_rest_and_on_the_command_line(origin, admin_client, tmp_path):
+def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, tmp_path):
     origin.put("k", b"x")
     asked = {"bucket": "here", "region": "far", "source_bucket": origin.name}
     answer = admin_client.post("/api/imports/", asked, content_type="application/json")
@@ -227,7 +227,7 @@ def test_imports_are_steered_by_rest_and_on_the_command_line(origin, admin_clien
     assert "another secret" not in said.getvalue()
 
 
-def test_an_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
+def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
     origin.put("private", b"of the first owner")
     job = begin(origin)
     for owner, is_served in (("root", True), ("bob", False)):
@@ -241,7 +241,7 @@ def test_an_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
     assert "another account has its name" in job.last_error
 
 
-def test_an_import_into_a_deleted_bucket_does_not_keep_its_source(origin):
+def test_import_into_deleted_bucket_removes_source_region(origin):
     begin(origin)
     bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
     region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))

@@ -13,7 +13,7 @@ CROWDED = {"notes": "n" * 1945}
 
 
 @pytest.mark.parametrize("name", PROVIDERS)
-def test_a_bucket_comes_from_every_provider(connect, name):
+def test_bucket_is_imported_from_every_provider(connect, name):
     far = connect(name)
     far.put("copied", b"hello", metadata={"color": "blue"})
     far.put("crowded", b"crowded", metadata=CROWDED)
@@ -33,7 +33,7 @@ def test_a_bucket_comes_from_every_provider(connect, name):
     }
 
 
-def test_a_large_object_that_comes_damaged_is_fetched_again(connect):
+def test_corrupt_large_download_is_fetched_again(connect):
     far = connect("amazon")
     far.server.buckets["photos"] = {}
     far.name = "photos"

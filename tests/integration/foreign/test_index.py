@@ -76,14 +76,14 @@ def texts(far, bucket=""):
 ALL = {key: f"text {key}" for key in KEYS}
 
 
-def test_where_nothing_differs_one_listing_says_so_and_nothing_is_sent(copied, asked):
+def test_verify_of_equal_buckets_lists_once_and_sends_nothing(copied, asked):
     job = verify(repairs=True)
     assert (job.is_equal, job.differing, job.done_objects, job.sent_objects) == (True, 0, 4, 0)
     assert asked == ["HeadBucket", "ListObjectsV2"]
     assert texts(copied) == ALL
 
 
-def test_what_was_lost_there_is_found_and_sent_again(copied, asked):
+def test_missing_remote_object_is_detected_and_resent(copied, asked):
     copied.client.delete_object(Bucket=copied.bucket.name, Key="b")
     looked = verify()
     assert (looked.causes, looked.left, looked.is_equal) == ({"missing_there": 1}, 1, False)
@@ -96,14 +96,14 @@ def test_what_was_lost_there_is_found_and_sent_again(copied, asked):
     assert verify().is_equal
 
 
-def test_what_somebody_wrote_over_a_copy_is_replaced(copied):
+def test_overwritten_replica_is_repaired(copied):
     copied.client.put_object(Bucket=copied.bucket.name, Key="c", Body=b"theirs")
     assert verify().sample[0]["key"] == "c"
     assert verify(repairs=True).repaired == 1
     assert texts(copied) == ALL
 
 
-def test_an_older_copy_is_told_from_a_missing_one(copied):
+def test_outdated_replica_is_distinguished_from_missing_one(copied):
     copied.put("d", b"new d")
     ReplicationEventRecord.objects.all().delete()
     assert verify().causes == {"older_there": 1}
@@ -111,7 +111,7 @@ def test_an_older_copy_is_told_from_a_missing_one(copied):
     assert texts(copied) == {**ALL, "d": "new d"}
 
 
-def test_objects_of_strangers_stay_even_with_a_copied_identity(copied):
+def test_third_party_objects_are_kept_even_with_copied_metadata(copied):
     name = copied.bucket.name
     copied.client.put_object(Bucket=name, Key="aa", Body=b"theirs")
     # A server copies metadata along: this says that it is a copy of "a", and is somebody's own.
@@ -124,7 +124,7 @@ def test_objects_of_strangers_stay_even_with_a_copied_identity(copied):
     assert texts(copied) == {**ALL, "a": "new a", "aa": "theirs", "kept": "text a"}
 
 
-def test_what_another_bucket_sends_to_the_same_copy_stays(copied):
+def test_replicas_from_another_source_bucket_are_kept(copied):
     name = copied.bucket.name
     copied.bucket = bucket_writes.create_bucket(name=f"{name}-more")
     region = ReplicationRegion.objects.get(name="far")
@@ -146,7 +146,7 @@ def forget(key):
     ReplicationEventRecord.objects.all().delete()
 
 
-def test_what_is_long_deleted_here_goes_there_as_well(copied):
+def test_repair_deletes_replica_after_tombstone_expired(copied):
     forget("b")
     assert verify().causes == {"deleted_here": 1}
     assert verify(repairs=True).repaired == 1
@@ -156,7 +156,7 @@ def test_what_is_long_deleted_here_goes_there_as_well(copied):
     assert verify().is_equal
 
 
-def test_an_archive_keeps_what_is_deleted_here_and_is_in_order(copied):
+def test_archive_retaining_deleted_objects_verifies_as_equal(copied):
     region = ReplicationRegion.objects.get(name="far")
     region_writes.save_rule(
         name="out", bucket=copied.bucket.name, region=region, delete_markers=False
@@ -166,7 +166,7 @@ def test_an_archive_keeps_what_is_deleted_here_and_is_in_order(copied):
     assert texts(copied) == ALL
 
 
-def test_a_delete_that_did_not_arrive_is_made_up_for(copied):
+def test_missed_delete_is_repaired(copied):
     object_writes.delete_object(bucket=copied.bucket, key="a")
     ReplicationEventRecord.objects.all().delete()
     assert verify(repairs=True).repaired == 1
@@ -174,7 +174,7 @@ def test_a_delete_that_did_not_arrive_is_made_up_for(copied):
     assert verify().is_equal
 
 
-def test_changed_tags_that_did_not_arrive_are_found(copied):
+def test_missed_tag_change_is_repaired(copied):
     object_writes.set_attribute(
         bucket=copied.bucket, key="a", version_id=None, name=TAGGING, value=lambda _: {"x": "1"}
     )
@@ -185,7 +185,7 @@ def test_changed_tags_that_did_not_arrive_are_found(copied):
     assert verify().is_equal
 
 
-def test_renamed_and_changed_copies_are_known_by_their_source(copied, asked):
+def test_renamed_and_transformed_replicas_are_matched_to_source(copied, asked):
     for number in range(3):
         copied.put(f"raw/{number}", b"text " * 100)
     steps = (
@@ -214,7 +214,7 @@ def test_renamed_and_changed_copies_are_known_by_their_source(copied, asked):
     assert [row["Key"] for row in found] == ["kept/0", "kept/1", "kept/2", "kept/9"]
 
 
-def test_a_long_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
+def test_large_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
     monkeypatch.setattr(index, "LISTED_MAX", 2)
     monkeypatch.setattr(walk, "PAGE_ROWS", 3)
     for number in range(5):
@@ -227,7 +227,7 @@ def test_a_long_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
     assert {"a", "b", "d"} == texts(copied).keys() & set(KEYS)
 
 
-def test_a_version_that_is_gone_for_good_here_is_no_difference_twice(versioned, settings):
+def test_permanently_deleted_version_is_repaired_only_once(versioned, settings):
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
     versioned.put("k", b"old")
     versioned.send()
@@ -240,7 +240,7 @@ def test_a_version_that_is_gone_for_good_here_is_no_difference_twice(versioned, 
     assert verify().is_equal
 
 
-def test_comparisons_by_schedule_are_evidence_that_a_region_is_in_sync(copied, settings):
+def test_scheduled_verify_marks_region_in_sync(copied, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     worker.begin_comparisons()
     assert work("verify:far").is_equal
@@ -250,7 +250,7 @@ def test_comparisons_by_schedule_are_evidence_that_a_region_is_in_sync(copied, s
     assert link.evidence.is_equal and link.evidence.compared_age_seconds is not None
 
 
-def test_the_command_compares_with_an_s3_region(copied, monkeypatch):
+def test_command_verifies_and_repairs_s3_region(copied, monkeypatch):
     from replication.management.commands import compare
 
     monkeypatch.setattr(compare, "follow", lambda job: (work(job.name), job.refresh_from_db()))
@@ -270,7 +270,7 @@ def edit(far, wanted, left=None, **options):
     )
 
 
-def test_copies_that_left_a_rule_are_removed_and_nobody_elses(copied):
+def test_only_own_replicas_are_removed_when_rule_stops_matching(copied):
     """Finds: deleting by name what somebody wrote, or copied, over a copy."""
     name = copied.bucket.name
     copied.client.put_object(Bucket=name, Key="c", Body=b"theirs")
@@ -284,7 +284,7 @@ def test_copies_that_left_a_rule_are_removed_and_nobody_elses(copied):
     assert texts(copied) == ALL
 
 
-def test_copies_that_are_kept_survive_that_the_log_is_read_again(copied):
+def test_retained_replicas_survive_log_replay(copied):
     copied.put("b", b"second b")
     copied.send()
     edit(copied, ReplicationFilter.prefix("a"), Left.KEEP, on_exit=OnExit.REMOVE)
@@ -295,7 +295,7 @@ def test_copies_that_are_kept_survive_that_the_log_is_read_again(copied):
     assert "b" not in texts(copied)
 
 
-def test_too_many_removals_wait_here_until_they_are_released(copied, settings):
+def test_removals_over_safety_limit_wait_for_release(copied, settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 2
     settings.RS3GW_DELETE_GUARD_PERCENT = 0
     ReplicationEventRecord.objects.all().delete()

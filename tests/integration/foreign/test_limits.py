@@ -18,7 +18,7 @@ def drain_all():
         drain.drain(lane.pk)
 
 
-def test_a_large_body_trickles_within_its_limit_and_holds_up_no_small_change(far, monkeypatch):
+def test_throttled_large_body_does_not_block_small_changes(far, monkeypatch):
     drain_all()
     bandwidth.save_limit(scope="region", name="far", bytes_per_second=50 * KIB)
     Clock(monkeypatch)
@@ -45,7 +45,7 @@ def test_a_large_body_trickles_within_its_limit_and_holds_up_no_small_change(far
     assert far.read("large") == data
 
 
-def test_a_body_that_is_halted_is_sent_later_and_its_region_is_not_blamed(far, monkeypatch):
+def test_halted_transfer_is_retried_without_marking_region_failed(far, monkeypatch):
     drain_all()
     far.put("large", os.urandom(20 * MIB))
     drain_all()

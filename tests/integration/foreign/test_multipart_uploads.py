@@ -36,7 +36,7 @@ def put_in_parts(far, key, parts):
     return multipart_uploads.complete_upload(upload=upload, completion=completion)
 
 
-def test_an_object_in_parts_keeps_their_boundaries_and_its_entity_tag(far):
+def test_multipart_replica_keeps_part_boundaries_and_etag(far):
     parts = {2: os.urandom(5 * MIB + 7), 5: os.urandom(6 * MIB), 9: b"end"}
     entry = put_in_parts(far, "film", parts)
     single = put_in_parts(far, "short", {1: b"only"})
@@ -51,7 +51,7 @@ def test_an_object_in_parts_keeps_their_boundaries_and_its_entity_tag(far):
 
 
 @pytest.mark.needs("rclone")
-def test_another_client_finds_the_same_bytes_there(far, server):
+def test_rclone_reads_identical_bytes_from_destination(far, server):
     small, large = os.urandom(1000), os.urandom(6 * MIB)
     far.put("dir/small", small)
     put_in_parts(far, "dir/large", {1: large, 2: b"end"})
@@ -63,7 +63,7 @@ def test_another_client_finds_the_same_bytes_there(far, server):
 
 
 @pytest.mark.usefixtures("small_pieces")
-def test_an_upload_goes_on_where_it_stopped_after_the_server_restarts(far, server, monkeypatch):
+def test_upload_resumes_after_server_restart(far, server, monkeypatch):
     data = os.urandom(17 * MIB)
     far.put("big", data)
     sent, parts_max = [], 2
@@ -94,7 +94,7 @@ def test_an_upload_goes_on_where_it_stopped_after_the_server_restarts(far, serve
 
 
 @pytest.mark.usefixtures("small_pieces")
-def test_an_upload_that_a_later_write_overtook_is_given_up(far, monkeypatch):
+def test_upload_superseded_by_later_write_is_aborted(far, monkeypatch):
     far.put("big", os.urandom(11 * MIB))
     later = [b"small now"]
     watch_s3(monkeypatch, "UploadPart", before=lambda _: later and far.put("big", later.pop()))

@@ -49,7 +49,7 @@ def test_every_kind_of_object_arrives_at_every_provider(connect, name):
     assert far.server.keys("photos") == ["tagged"]
 
 
-def test_the_region_says_what_its_endpoint_cannot_do(connect, admin_client):
+def test_region_reports_features_its_endpoint_lacks(connect, admin_client):
     far = connect("R2")
     far.put("tagged", b"hello", tags={"team": "red"})
     far.send()
@@ -63,7 +63,7 @@ def test_the_region_says_what_its_endpoint_cannot_do(connect, admin_client):
 
 
 @pytest.mark.parametrize("name", PROVIDERS)
-def test_the_connection_test_finds_out_what_a_provider_can_do(connect, name):
+def test_connection_test_detects_provider_capabilities(connect, name):
     far = connect(name)
     provider = far.server.provider
     test = run_region_test(ReplicationRegion.objects.get(name="far"))

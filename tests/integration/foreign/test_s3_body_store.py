@@ -102,7 +102,7 @@ def incoming_files():
 # --- what holds in either place ---------------------------------------------------------------
 
 
-def test_a_body_is_read_whole_and_in_ranges(store, put):
+def test_body_is_read_whole_and_in_ranges(store, put):
     entry = put()
     assert read(entry) == DATA
     assert read(entry, 10, 20) == DATA[10:30]
@@ -114,7 +114,7 @@ def test_a_body_is_read_whole_and_in_ranges(store, put):
     assert open_held("0" * 64) is None
 
 
-def test_small_and_encrypted_bodies_are_what_they_were(store, put, bucket):
+def test_small_and_encrypted_bodies_round_trip(store, put, bucket):
     assert read(put("small", b"small")) == b"small"
     key = bytes(range(32))
     body = blobs.stage([DATA], key=key)
@@ -125,14 +125,14 @@ def test_small_and_encrypted_bodies_are_what_they_were(store, put, bucket):
     assert DATA[:1000] not in b"".join(held.read(0, held.size_bytes))
 
 
-def test_a_body_stays_as_long_as_something_needs_it(store, put):
+def test_referenced_body_is_not_swept(store, put):
     entry = put()
     for hours in (0, 2, 4, 6):
         assert sweep(hours) == 0
     assert read(entry) == DATA
 
 
-def test_a_body_that_nothing_needs_goes_after_the_grace_period(store, put):
+def test_unreferenced_body_is_swept_after_grace_period(store, put):
     put()
     ObjectVersion.objects.all().delete()
     assert sweep(0) == 0
@@ -142,7 +142,7 @@ def test_a_body_that_nothing_needs_goes_after_the_grace_period(store, put):
     assert not bodies.has_body(SHA256)
 
 
-def test_a_body_that_others_hold_is_dropped_unless_it_has_just_arrived(store, put):
+def test_drop_spares_recently_written_body(store, put):
     put()
     assert not body_upkeep.drop(SHA256, older_than=clock.now() - HOUR_SECONDS)
     assert blobs.is_installed(SHA256)
@@ -150,14 +150,14 @@ def test_a_body_that_others_hold_is_dropped_unless_it_has_just_arrived(store, pu
     assert not blobs.is_installed(SHA256)
 
 
-def test_a_body_that_comes_in_pieces_is_whole_in_the_end(store):
+def test_body_received_in_chunks_is_assembled(store):
     assert blobs.receive_rest(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
     held = open_held(SHA256)
     assert b"".join(held.read(0, held.size_bytes)) == DATA
     assert incoming_files() == []
 
 
-def test_a_backup_has_all_bodies(store, put, monkeypatch):
+def test_backup_has_all_bodies(store, put, monkeypatch):
     # The test itself is a transaction already.
     monkeypatch.setattr(tables, "snapshot", contextlib.nullcontext)
     put()
@@ -169,7 +169,7 @@ def test_a_backup_has_all_bodies(store, put, monkeypatch):
 # --- what only an endpoint can do -------------------------------------------------------------
 
 
-def test_an_unconfirmed_node_only_reads_the_endpoint(at_endpoint, put):
+def test_unconfirmed_node_uses_endpoint_read_only(at_endpoint, put):
     old = put()
     confirmation.mark_unconfirmed()
     new = put("new", DATA[1:])
@@ -180,7 +180,7 @@ def test_an_unconfirmed_node_only_reads_the_endpoint(at_endpoint, put):
     assert (read(old), read(new)) == (DATA, DATA[1:])
 
 
-def test_a_large_body_is_sent_in_parts(at_endpoint, put, monkeypatch):
+def test_large_body_is_sent_in_parts(at_endpoint, put, monkeypatch):
     monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
     data = os.urandom(11 * MIB + 1)
     entry = put("film", data)
@@ -189,7 +189,7 @@ def test_a_large_body_is_sent_in_parts(at_endpoint, put, monkeypatch):
     assert hashlib.sha256(read(entry)).hexdigest() == entry.sha256
 
 
-def test_nobody_asks_the_endpoint_for_small_objects(at_endpoint, put, monkeypatch):
+def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch):
     small = put("small", b"small")
 
     def ask(*_):
@@ -202,7 +202,7 @@ def test_nobody_asks_the_endpoint_for_small_objects(at_endpoint, put, monkeypatc
     assert read(small) == b"small"
 
 
-def test_a_body_that_arrives_while_it_is_deleted_is_safe(at_endpoint, put, monkeypatch):
+def test_body_rewritten_during_sweep_survives(at_endpoint, put, monkeypatch):
     put()
     ObjectVersion.objects.all().delete()
     sweep(0)
@@ -218,7 +218,7 @@ def test_a_body_that_arrives_while_it_is_deleted_is_safe(at_endpoint, put, monke
     assert read(written[0]) == DATA
 
 
-def test_a_body_that_is_renewed_waits_for_another_grace_period(at_endpoint, put):
+def test_renewing_body_restarts_grace_period(at_endpoint, put):
     put()
     ObjectVersion.objects.all().delete()
     sweep(0)
@@ -230,7 +230,7 @@ def test_a_body_that_is_renewed_waits_for_another_grace_period(at_endpoint, put)
     assert sweep(0.9) == 1
 
 
-def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, server, monkeypatch):
+def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, monkeypatch):
     monkeypatch.setattr(s3_endpoint, "READ_TIMEOUT_SECONDS", 1.0)
     monkeypatch.setattr(s3_endpoint, "CONNECT_SECONDS", 1.0)
     process_state.reset()
@@ -256,7 +256,7 @@ def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, s
     assert read(entry) == DATA
 
 
-def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
+def test_interrupted_body_read_resumes_at_offset(at_endpoint, put, monkeypatch):
     entry = put()
     starts = []
 
@@ -283,7 +283,7 @@ def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
     assert starts == ["bytes=0", "bytes=120000", "bytes=240000"]
 
 
-def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
+def test_corrupt_body_is_quarantined_and_queued_for_repair(at_endpoint, put, place):
     entry = put()
     recent_failures.forget()
     client_of(place.url).put_object(**at_endpoint._location(SHA256), Body=b"something else")
@@ -299,7 +299,7 @@ def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
     shutil.rmtree(body_upkeep.quarantine_directory())
 
 
-def test_a_sound_body_that_has_taken_the_place_of_a_damaged_one_stays(at_endpoint, put, tmp_path):
+def test_repaired_body_is_not_quarantined(at_endpoint, put, tmp_path):
     entry = put()
     assert not s3_bodies.quarantine(SHA256, tmp_path / "aside")
     assert list(tmp_path.iterdir()) == []
@@ -329,7 +329,7 @@ def test_bodies_move_to_the_endpoint_and_back(node, put, place, settings, capsys
         call_command("move_bodies")
 
 
-def test_wrong_bytes_are_never_taken_for_a_body(node, put, place, settings):
+def test_file_with_wrong_bytes_is_not_moved_to_endpoint(node, put, place, settings):
     put()
     blobs.file_path(SHA256).write_bytes(DATA[:-1] + b"x")
     settings.RS3GW_BODY_ENDPOINT = place
@@ -339,7 +339,7 @@ def test_wrong_bytes_are_never_taken_for_a_body(node, put, place, settings):
     assert list(s3_bodies.names()) == []
 
 
-def test_a_prefix_belongs_to_one_node_whatever_its_secret_key(at_endpoint, settings):
+def test_prefix_stays_owned_by_one_node_across_key_changes(at_endpoint, settings):
     first = settings.SECRET_KEY
 
     def start_with(secret_key, *former):
@@ -357,7 +357,7 @@ def test_a_prefix_belongs_to_one_node_whatever_its_secret_key(at_endpoint, setti
         first_start.check()
 
 
-def test_a_start_says_what_is_wrong_with_the_endpoint(node, place, settings, monkeypatch, caplog):
+def test_startup_check_reports_endpoint_problems(node, place, settings, monkeypatch, caplog):
     monkeypatch.setattr("sys.argv", ["manage.py", "check"])
     settings.RS3GW_BODY_ENDPOINT = place
     assert checks.check_body_endpoint(None) == []
@@ -399,7 +399,7 @@ def client(place, tmp_path):
     made.stop()
 
 
-def test_clients_notice_nothing(client, place):
+def test_s3_api_works_unchanged_with_s3_body_store(client, place):
     there = client_of(place.url)
 
     def stored():

@@ -19,7 +19,7 @@ def rule(far, **options):
     region_writes.save_rule(name="out", bucket=far.bucket.name, region=region, **options)
 
 
-def test_an_object_arrives_with_its_headers_metadata_and_tags(far):
+def test_object_arrives_with_its_headers_metadata_and_tags(far):
     far.put(
         "a/ä b+c",
         b"hello",
@@ -44,7 +44,7 @@ def test_an_object_arrives_with_its_headers_metadata_and_tags(far):
     assert tags == [{"Key": "team", "Value": "a b+c"}]
 
 
-def test_only_the_present_state_is_sent_and_only_once(far, sent):
+def test_only_latest_state_is_sent_once(far, sent):
     for text in (b"one", b"two", b"three"):
         far.put("k", text)
     far.send()
@@ -55,7 +55,7 @@ def test_only_the_present_state_is_sent_and_only_once(far, sent):
     assert sent("PutObject") == 1
 
 
-def test_a_delete_is_carried_out_there_when_the_rule_says_so(far):
+def test_delete_is_replicated_only_if_rule_enables_it(far):
     far.put("gone")
     far.put("kept")
     far.send()
@@ -69,7 +69,7 @@ def test_a_delete_is_carried_out_there_when_the_rule_says_so(far):
     assert far.waiting() == []
 
 
-def test_nothing_is_deleted_there_that_was_not_sent_from_here(far):
+def test_delete_spares_objects_not_written_by_this_region(far):
     far.put("k")
     far.send()
     far.client.put_object(Bucket=far.bucket.name, Key="k", Body=b"theirs")
@@ -80,7 +80,7 @@ def test_nothing_is_deleted_there_that_was_not_sent_from_here(far):
     assert state == "parked" and "not written by this region" in reason
 
 
-def test_a_change_of_tags_changes_the_tags_there(far, sent):
+def test_tag_change_is_replicated_without_reupload(far, sent):
     far.put("k", tags={"a": "1"})
     far.send()
     object_writes.set_attribute(
@@ -92,7 +92,7 @@ def test_a_change_of_tags_changes_the_tags_there(far, sent):
     assert sent("PutObject") == 1
 
 
-def test_an_encrypted_object_is_read_here_and_encrypted_anew_there(far):
+def test_encrypted_object_is_reencrypted_at_destination(far):
     data_key = secrets.token_bytes(32)
     key_id, wrapped = keyring.wrap(data_key)
     body = blobs.stage([b"secret" * 9000], key=data_key)
@@ -104,7 +104,7 @@ def test_an_encrypted_object_is_read_here_and_encrypted_anew_there(far):
     assert far.head("k")["ServerSideEncryption"] == "AES256"
 
 
-def test_a_version_that_is_deleted_for_good_here_goes_there_too(versioned):
+def test_permanent_version_delete_is_replicated(versioned):
     far = versioned
     far.put("k", b"old")
     far.send()
@@ -119,7 +119,7 @@ def test_a_version_that_is_deleted_for_good_here_goes_there_too(versioned):
     assert [version["Size"] for version in listed["Versions"]] == [3]
 
 
-def test_a_missing_bucket_is_made_or_asked_for(far):
+def test_missing_destination_bucket_is_created_or_reported(far):
     far.save(creates_buckets=False)
     far.put("k")
     far.send()
@@ -137,7 +137,7 @@ def parked():
     return Delivery.objects.filter(state="parked")
 
 
-def test_a_storage_class_and_another_bucket_are_as_the_rule_says(far):
+def test_rule_sets_storage_class_and_destination_bucket(far):
     rule(far, destination_bucket=f"{far.bucket.name}-copy", storage_class="STANDARD_IA")
     far.put("k")
     far.send()
@@ -164,7 +164,7 @@ def sent(far):
     return names.count
 
 
-def test_a_bucket_that_is_deleted_or_made_again_deletes_nothing_there(versioned):
+def test_deleting_or_recreating_bucket_keeps_remote_objects(versioned):
     """Finds: old changes of a bucket that are read as if they were about its successor."""
     far = versioned
     rule = {"name": "out", "bucket": far.bucket.name, "region": far.save()}
@@ -189,7 +189,7 @@ def test_a_bucket_that_is_deleted_or_made_again_deletes_nothing_there(versioned)
     assert far.waiting() == []
 
 
-def test_a_waiting_change_of_a_deleted_bucket_sends_nothing_of_the_next_owner(far):
+def test_pending_change_of_deleted_bucket_leaks_no_data_of_next_owner(far):
     far.send()
     far.put("private")
     object_writes.delete_objects(far.bucket, [object_writes.Delete("private")])

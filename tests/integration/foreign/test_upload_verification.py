@@ -36,7 +36,7 @@ def retry(far):
 
 @pytest.mark.parametrize("damage", [flipped, cut])
 @pytest.mark.parametrize("provider", ["amazon", "amazon with KMS", "GCS"])
-def test_an_object_that_is_stored_otherwise_is_sent_until_it_is_right(connect, provider, damage):
+def test_object_corrupted_at_destination_is_resent_until_correct(connect, provider, damage):
     far = connect(provider)
     far.put("first")
     far.send()
@@ -55,7 +55,7 @@ def test_an_object_that_is_stored_otherwise_is_sent_until_it_is_right(connect, p
 
 
 @pytest.mark.parametrize("kind", ["parts", "parts with KMS", "cut here", "recompressed"])
-def test_large_and_changed_objects_are_looked_at_too(connect, monkeypatch, kind):
+def test_large_and_transformed_uploads_are_verified(connect, monkeypatch, kind):
     far = connect("amazon with KMS" if "KMS" in kind else "amazon")
     far.put("first")
     far.send()
@@ -82,7 +82,7 @@ def test_large_and_changed_objects_are_looked_at_too(connect, monkeypatch, kind)
     assert not ForeignUpload.objects.exists()
 
 
-def test_a_comparison_finds_and_mends_bytes_that_changed_there(connect, settings, monkeypatch):
+def test_verify_detects_and_repairs_changed_remote_bytes(connect, settings, monkeypatch):
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
     monkeypatch.setattr("replication.regions.copying.walk.SECOND_LOOK_SECONDS", 0)
     far = connect("amazon")
@@ -98,7 +98,7 @@ def test_a_comparison_finds_and_mends_bytes_that_changed_there(connect, settings
 
 
 @pytest.mark.parametrize("provider", ["amazon with KMS", Provider(has_odd_part_tags=True)])
-def test_an_upload_goes_on_whatever_the_tags_of_its_parts_are(connect, monkeypatch, provider):
+def test_upload_resumes_regardless_of_part_etags(connect, monkeypatch, provider):
     far = connect(provider)
     put_in_parts(far, "film", PARTS)
     monkeypatch.setattr("replication.regions.s3_endpoints.sender.TURN_SECONDS", -1)
@@ -118,7 +118,7 @@ def test_an_upload_goes_on_whatever_the_tags_of_its_parts_are(connect, monkeypat
 
 @pytest.mark.parametrize("provider", ["amazon", "amazon with KMS", "GCS"])
 @pytest.mark.parametrize("answers", [1, 2])
-def test_an_upload_whose_completion_was_not_heard_of_is_there(connect, provider, answers):
+def test_lost_completion_response_causes_no_reupload(connect, provider, answers):
     far = connect(provider)
     put_in_parts(far, "film", PARTS)
     put_in_parts(far, "crowded", PARTS)
@@ -131,7 +131,7 @@ def test_an_upload_whose_completion_was_not_heard_of_is_there(connect, provider,
     assert not ForeignUpload.objects.exists()
 
 
-def test_a_delete_whose_answer_is_lost_leaves_one_delete_marker(connect):
+def test_lost_delete_response_leaves_one_delete_marker(connect):
     far = connect("amazon")
     far.put("k")
     far.send()
@@ -144,7 +144,7 @@ def test_a_delete_whose_answer_is_lost_leaves_one_delete_marker(connect):
     assert [one.is_marker for one in far.server.buckets["photos"]["k"]] == [False, True]
 
 
-def test_an_upload_that_its_endpoint_gave_up_begins_again(connect, monkeypatch):
+def test_upload_aborted_by_endpoint_restarts(connect, monkeypatch):
     far = connect("amazon")
     put_in_parts(far, "film", PARTS)
     monkeypatch.setattr("replication.regions.s3_endpoints.sender.TURN_SECONDS", -1)
@@ -157,7 +157,7 @@ def test_an_upload_that_its_endpoint_gave_up_begins_again(connect, monkeypatch):
     assert far.shown("film").body == WHOLE
 
 
-def test_an_upload_that_an_earlier_release_began_goes_on(connect, monkeypatch):
+def test_upload_started_by_earlier_release_resumes(connect, monkeypatch):
     far = connect("amazon")
     put_in_parts(far, "film", PARTS)
     with monkeypatch.context() as context:

@@ -52,7 +52,7 @@ def heal():
 
 
 @pytest.mark.parametrize("change", [cut, lengthen])
-def test_a_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, change):
+def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, change):
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
     spoil(sha256, change)
@@ -72,7 +72,7 @@ def test_a_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, cha
 
 
 @pytest.mark.parametrize("start", [0, 700, 4000])
-def test_a_byte_that_rots_in_a_file_is_never_served(region, put, start):
+def test_corrupt_byte_in_file_is_never_served(region, put, start):
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
     with bodies.local_file(entry, 0, len(data)) as file:
@@ -87,7 +87,7 @@ def test_a_byte_that_rots_in_a_file_is_never_served(region, put, start):
     assert blobs.file_path(sha256).read_bytes() == data
 
 
-def test_a_file_that_cannot_be_read_stays_until_another_node_has_the_body(region, put):
+def test_unreadable_file_is_kept_until_replica_is_available(region, put):
     sha256, data, entry = put("a")
     path = blobs.file_path(sha256)
     path.unlink()
@@ -105,7 +105,7 @@ def test_a_file_that_cannot_be_read_stays_until_another_node_has_the_body(region
     assert path.read_bytes() == data
 
 
-def test_a_read_that_fails_half_way_goes_on_with_another_copy(region, put, monkeypatch):
+def test_failed_read_continues_from_another_replica(region, put, monkeypatch):
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
     other.take((sha256, data))
@@ -120,7 +120,7 @@ def test_a_read_that_fails_half_way_goes_on_with_another_copy(region, put, monke
     assert HealingItem.objects.get().kind == "check"
 
 
-def test_a_node_alone_answers_with_an_error_and_says_what_is_lost(region, put):
+def test_standalone_node_raises_and_reports_lost_body(region, put):
     sha256, _, entry = put("a")
     spoil(sha256, flip)
     run_scrub()
@@ -140,7 +140,7 @@ def run_scrub():
     return job
 
 
-def test_a_scrub_finds_rot_in_files_and_rows_and_touches_nothing_else(region, put):
+def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     (other,) = region.add("node-2")
     written = [put("small", 100), put("rotten"), put("sound"), put("rotten too")]
     other.take(*(body[:2] for body in written))
@@ -162,7 +162,7 @@ def test_a_scrub_finds_rot_in_files_and_rows_and_touches_nothing_else(region, pu
     assert report.last_scrub_at() > 0
 
 
-def test_a_scrub_goes_on_where_it_was(region, put, monkeypatch):
+def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
     names = sorted(put(f"{number}")[0] for number in range(4))
     job = worker.start_scrub("test")
     HealingJob.objects.update(cursor=f"file:{names[1]}")
@@ -173,7 +173,7 @@ def test_a_scrub_goes_on_where_it_was(region, put, monkeypatch):
     assert seen == names[2:]
 
 
-def test_a_file_that_was_replaced_while_it_was_read_is_left_alone(region, put):
+def test_file_replaced_during_scrub_is_not_quarantined(region, put):
     sha256, data, _ = put("a")
     spoil(sha256, flip)
     reading = body_upkeep.read_file(sha256)
@@ -184,7 +184,7 @@ def test_a_file_that_was_replaced_while_it_was_read_is_left_alone(region, put):
     assert not DamagedBody.objects.exists()
 
 
-def test_a_sound_file_that_a_row_gives_another_size_stays(region, put):
+def test_intact_file_is_kept_when_row_has_wrong_size(region, put):
     sha256, data, _ = put("a")
     with pytest.raises(BodyMissing):
         list(bodies.open_one(sha256, len(data) + 1, 0, 1))
@@ -193,7 +193,7 @@ def test_a_sound_file_that_a_row_gives_another_size_stays(region, put):
     assert not DamagedBody.objects.exists()
 
 
-def test_a_scrub_rests_in_proportion_to_its_work(region, put, settings, monkeypatch):
+def test_scrub_sleeps_in_proportion_to_its_work(region, put, settings, monkeypatch):
     settings.RS3GW_SCRUB_TRANQUILITY = 3
     put("a")
     rested = []
@@ -204,7 +204,7 @@ def test_a_scrub_rests_in_proportion_to_its_work(region, put, settings, monkeypa
     assert rested[0] == pytest.approx(0.03)
 
 
-def test_the_command_reads_at_once_and_reports(region, put):
+def test_scrub_command_runs_immediately_and_reports(region, put):
     sha256, _, _ = put("a")
     spoil(sha256, flip)
     out = StringIO()
@@ -216,7 +216,7 @@ def test_the_command_reads_at_once_and_reports(region, put):
     assert "is running: 0 of 0 files read" in out.getvalue()
 
 
-def test_a_node_confirms_only_what_it_keeps(region, put, bucket):
+def test_node_confirms_only_bodies_it_will_retain(region, put, bucket):
     (kept, data, _), (going, _, _) = put("kept"), put("going")
     gone, _, _ = put("gone")
     unnamed, _, _ = put("unnamed")
@@ -230,7 +230,7 @@ def test_a_node_confirms_only_what_it_keeps(region, put, bucket):
     assert holding_of({kept: size + 1}) == {"held": [], "present": []}
 
 
-def test_the_console_shows_jobs_and_changes_them(region, put, client):
+def test_console_shows_and_controls_healing_jobs(region, put, client):
     operator = get_user_model().objects.create_superuser("olga", password="open sesame 42")
     client.force_login(operator)
     region.add("node-2")
@@ -260,7 +260,7 @@ def metrics(client):
     return client.get("/metrics").content.decode()
 
 
-def test_what_a_leave_would_move_is_shown_before_it_is_made(region, put, client):
+def test_leave_preview_shows_bodies_to_move(region, put, client):
     client.force_login(get_user_model().objects.create_superuser("olga", password="sesame 42"))
     region.add("node-2", "node-3")
     written = [put(f"{number}") for number in range(6)]

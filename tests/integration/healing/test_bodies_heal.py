@@ -49,7 +49,7 @@ def lose(sha256):
     blobs.file_path(sha256).unlink()
 
 
-def test_a_missing_body_is_fetched_from_whoever_has_it(region, put, monkeypatch):
+def test_missing_body_is_fetched_from_peer(region, put, monkeypatch):
     held_here(monkeypatch)
     _, third = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
@@ -62,7 +62,7 @@ def test_a_missing_body_is_fetched_from_whoever_has_it(region, put, monkeypatch)
     assert not HealingItem.objects.exists()
 
 
-def test_a_small_body_that_is_missing_is_fetched_too(region, put, monkeypatch):
+def test_missing_inline_body_is_fetched_from_peer(region, put, monkeypatch):
     (other,) = region.add("node-2")
     sha256, data, _ = put("a", 100)
     other.take((sha256, data))
@@ -71,7 +71,7 @@ def test_a_small_body_that_is_missing_is_fetched_too(region, put, monkeypatch):
     assert rows.read_inline(sha256) == data
 
 
-def test_bytes_of_another_hash_are_never_installed(region, put, monkeypatch):
+def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
     held_here(monkeypatch)
     liar, honest = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
@@ -88,7 +88,7 @@ def test_bytes_of_another_hash_are_never_installed(region, put, monkeypatch):
     assert list(blobs.incoming_directory().iterdir()) == []
 
 
-def test_what_the_fewest_nodes_have_is_fetched_first(region, put, monkeypatch):
+def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
     held_here(monkeypatch)
     one, two = region.add("node-2", "node-3")
     common, rare = put("common"), put("rare")
@@ -103,7 +103,7 @@ def test_what_the_fewest_nodes_have_is_fetched_first(region, put, monkeypatch):
     assert fetched == [rare[0], common[0]]
 
 
-def test_a_copy_that_belongs_elsewhere_is_handed_over_and_dropped(region, put, monkeypatch):
+def test_misplaced_replica_is_transferred_and_dropped(region, put, monkeypatch):
     held_here(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
@@ -116,7 +116,7 @@ def test_a_copy_that_belongs_elsewhere_is_handed_over_and_dropped(region, put, m
 
 
 @pytest.mark.parametrize("trouble", ["down", "unsure", "few", "young", "upload"])
-def test_a_copy_stays_unless_enough_holders_confirm_theirs(
+def test_replica_is_kept_until_enough_holders_confirm(
     region, put, bucket, monkeypatch, settings, trouble
 ):
     held_here(monkeypatch, others=["node-2", "node-3"])
@@ -142,7 +142,7 @@ def test_a_copy_stays_unless_enough_holders_confirm_theirs(
     MultipartUpload.objects.all().delete()
 
 
-def test_a_copy_that_arrives_anew_while_it_is_dropped_stays(region, put, monkeypatch, settings):
+def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, settings):
     held_here(monkeypatch, others=["node-2", "node-3"])
     settings.RS3GW_BLOB_GRACE_SECONDS = 60.0
     two, three = region.add("node-2", "node-3")
@@ -154,7 +154,7 @@ def test_a_copy_that_arrives_anew_while_it_is_dropped_stays(region, put, monkeyp
     assert blobs.file_path(sha256).read_bytes() == data
 
 
-def test_a_body_is_marked_while_its_holders_are_asked(region, put, monkeypatch):
+def test_drop_mark_is_set_before_holders_confirm(region, put, monkeypatch):
     held_here(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
@@ -166,7 +166,7 @@ def test_a_body_is_marked_while_its_holders_are_asked(region, put, monkeypatch):
     assert marks == [False, True]
 
 
-def test_a_member_that_is_leaving_or_gone_for_long_takes_no_bodies(region, settings):
+def test_placement_excludes_leaving_and_long_failed_members(region, settings):
     settings.RS3GW_REBUILD_AFTER_SECONDS = 60.0
     region.add("node-2", "node-3", "node-4")
     sha256 = "0" * 64
@@ -181,7 +181,7 @@ def test_a_member_that_is_leaving_or_gone_for_long_takes_no_bodies(region, setti
     assert "possible partition" in placement.current().withheld
 
 
-def test_a_node_that_leaves_copies_out_before_it_has_left(region, put):
+def test_leaving_node_transfers_its_bodies_first(region, put):
     others = region.add("node-2", "node-3", "node-4")
     written = [put(f"{number}") for number in range(5)]
     region.change("node-1", state="leaving")
@@ -193,7 +193,7 @@ def test_a_node_that_leaves_copies_out_before_it_has_left(region, put):
     assert HealingJob.objects.get().state == JobState.DONE
 
 
-def test_a_node_stays_while_its_bodies_have_nowhere_to_go(region, put, monkeypatch):
+def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypatch):
     monkeypatch.setattr(leaving, "STALL_SECONDS_MAX", 0.5)
     monkeypatch.setattr(leaving, "RETRY_SECONDS", 0.05)
     (other, *_) = region.add("node-2", "node-3")
@@ -207,7 +207,7 @@ def test_a_node_stays_while_its_bodies_have_nowhere_to_go(region, put, monkeypat
     assert other.bodies[sha256] == data
 
 
-def test_a_node_stays_while_nobody_can_be_reached(region, put, monkeypatch):
+def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
     monkeypatch.setattr(leaving, "STALL_SECONDS_MAX", 0.2)
     monkeypatch.setattr(leaving, "RETRY_SECONDS", 0.05)
     region.add("node-2", "node-3")
@@ -219,7 +219,7 @@ def test_a_node_stays_while_nobody_can_be_reached(region, put, monkeypatch):
         leaving.copy_out(Progress([]))
 
 
-def test_a_leave_goes_on_past_a_holder_that_is_down_when_others_can_take_its_copy(region, put):
+def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
     others = region.add("node-2", "node-3", "node-4")
     sha256, data, _ = put("a")
     region.change("node-1", state="leaving")
@@ -231,7 +231,7 @@ def test_a_leave_goes_on_past_a_holder_that_is_down_when_others_can_take_its_cop
     }
 
 
-def test_a_read_asks_holders_that_answer_and_bears_with_the_others(region, put, monkeypatch):
+def test_read_skips_recently_failed_holder(region, put, monkeypatch):
     held_here(monkeypatch, others=["node-2", "node-3"])
     monkeypatch.setattr("replication.log.placement.holder_ids", lambda _: ["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
@@ -247,7 +247,7 @@ def test_a_read_asks_holders_that_answer_and_bears_with_the_others(region, put, 
     assert isinstance(two, Member)
 
 
-def test_a_body_is_lost_only_when_every_member_says_that_it_has_none(region, put):
+def test_body_is_lost_only_when_every_member_reports_it_missing(region, put):
     two, _ = region.add("node-2", "node-3")
     sha256, _, entry = put("a")
     lose(sha256)
@@ -259,7 +259,7 @@ def test_a_body_is_lost_only_when_every_member_says_that_it_has_none(region, put
     assert not isinstance(caught.value, BodyLost)
 
 
-def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(region, put):
+def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
     for number in range(3):
         put(f"{number}")
     walk_rows, walk.PAGE_ROWS = walk.PAGE_ROWS, 1
@@ -286,7 +286,7 @@ def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(regi
         walk.PAGE_ROWS = walk_rows
 
 
-def test_walks_begin_by_themselves_and_follow_the_members(region, put, settings):
+def test_healing_starts_automatically_and_on_membership_change(region, put, settings):
     for _ in range(2):
         worker.heal_round()
     assert [job.reason for job in HealingJob.objects.all()] == ["first check of all objects"]
@@ -298,7 +298,7 @@ def test_walks_begin_by_themselves_and_follow_the_members(region, put, settings)
     assert walk.verdict_of(blobs.EMPTY_SHA256, 0) == Verdict.KEEP
 
 
-def test_a_round_says_whether_the_next_one_may_follow_at_once(region, put):
+def test_heal_round_returns_whether_to_continue_immediately(region, put):
     put("a")
     region.add("node-2")
     worker.heal_round()
@@ -310,7 +310,7 @@ def test_a_round_says_whether_the_next_one_may_follow_at_once(region, put):
     assert not work_on(job)
 
 
-def test_what_came_of_many_bodies_is_written_down_at_once(region, put, monkeypatch):
+def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
     held_here(monkeypatch)
     (other,) = region.add("node-2")
     written = [put(f"{number}")[:2] for number in range(20)]
@@ -326,7 +326,7 @@ def test_what_came_of_many_bodies_is_written_down_at_once(region, put, monkeypat
     assert all(blobs.has_file(sha256) for sha256, _ in written)
 
 
-def test_a_node_looks_for_what_it_lacks_as_soon_as_it_has_joined(region, monkeypatch):
+def test_joining_triggers_healing_task(region, monkeypatch):
     called = []
     monkeypatch.setattr(worker.current_app, "send_task", lambda name, **_: called.append(name))
     own = identity.load().node_id

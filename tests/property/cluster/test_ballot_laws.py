@@ -63,7 +63,7 @@ losses = st.sets(st.integers(0, PROPOSERS * 2 * MEMBERS), max_size=4)
 
 @settings(max_examples=500)
 @given(turns, lines, losses)
-def test_never_two_values_are_decided(turns, lines, losses):
+def test_at_most_one_value_is_decided(turns, lines, losses):
     """Three proposals for three values, their messages in any order, some of them lost."""
     members = [Member() for _ in range(MEMBERS)]
     running = []
@@ -81,7 +81,7 @@ def test_never_two_values_are_decided(turns, lines, losses):
 
 
 @given(st.permutations(range(MEMBERS)), st.integers(0, MEMBERS))
-def test_what_was_decided_is_found_again(order, lost):
+def test_later_proposal_adopts_decided_value(order, lost):
     members = [Member() for _ in range(MEMBERS)]
     _run(propose(members, "a", "first", 1), [True] * 2 * MEMBERS)
     line = [members[place] for place in order]

@@ -15,7 +15,7 @@ NODES = st.frozensets(st.sampled_from("abcdefg"), min_size=1)
 
 @settings(max_examples=300)
 @given(NODES, NODES, NODES, NODES, NODES)
-def test_confirmations_before_while_and_after_a_change_overlap(before, after, one, two, three):
+def test_quorums_overlap_across_membership_change(before, after, one, two, three):
     """Whoever has heard of a change, and whoever has not, share a node that confirms."""
     old, joint = Electorate(before), Electorate(after, before)
     if old.is_reached(one) and joint.is_reached(two):
@@ -26,14 +26,14 @@ def test_confirmations_before_while_and_after_a_change_overlap(before, after, on
 
 @settings(max_examples=300)
 @given(NODES, NODES, NODES, NODES)
-def test_a_change_counts_alone_only_when_every_old_majority_knows_it(before, after, knowing, acks):
+def test_change_commits_only_when_every_old_majority_knows_it(before, after, knowing, acks):
     joint = Electorate(after, before)
     if is_settled(joint, knowing) and Electorate(before).is_reached(acks):
         assert knowing & acks
 
 
 @given(NODES, st.just(frozenset()) | NODES, st.just(frozenset()) | NODES)
-def test_the_sets_survive_their_header(current, settled, joining):
+def test_member_sets_round_trip_through_header(current, settled, joining):
     electorate = Electorate(current, settled, joining=joining)
     header = electorate.to_header()
     assert sets_from_header(header) == tuple(s for s, _ in electorate.sets())
@@ -41,17 +41,17 @@ def test_the_sets_survive_their_header(current, settled, joining):
 
 
 @given(NODES, NODES, NODES)
-def test_who_is_joining_is_counted_and_agrees_to_nothing(current, joining, nodes):
+def test_joining_member_counts_in_quorum_size_but_cannot_vote(current, joining, nodes):
     is_reached = Electorate(current, joining=joining).is_reached(nodes)
     assert is_reached == (2 * len(current & nodes - joining) > len(current))
 
 
-def test_a_header_of_nobody_holds_no_set():
+def test_empty_header_yields_no_member_sets():
     assert sets_from_header("") == ()
     assert sets_from_header(",;") == ()
 
 
 @given(NODES, st.integers(0, 3), NODES)
-def test_members_that_were_never_met_are_counted(current, unmet, nodes):
+def test_never_contacted_members_count_in_quorum_size(current, unmet, nodes):
     is_reached = Electorate(current, unmet=unmet).is_reached(nodes)
     assert is_reached == (2 * len(current & nodes) > len(current) + unmet)

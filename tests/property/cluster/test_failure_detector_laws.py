@@ -21,7 +21,7 @@ def make():
 
 
 @given(st.lists(st.booleans(), max_size=80))
-def test_while_awake_only_the_silence_counts(heard_at_tick):
+def test_without_local_pauses_verdict_depends_only_on_silence(heard_at_tick):
     detector, last = make(), 0.0
     for tick, is_heard in enumerate(heard_at_tick, start=1):
         now = tick * TICK
@@ -41,7 +41,7 @@ def test_while_awake_only_the_silence_counts(heard_at_tick):
 
 
 @given(st.lists(st.floats(0.1, 400.0), min_size=1, max_size=30))
-def test_a_peer_that_answers_every_tick_is_never_doubted_however_this_node_sleeps(gaps):
+def test_responsive_peer_stays_alive_despite_local_pauses(gaps):
     detector, now = make(), 0.0
     for gap in gaps:
         now += gap
@@ -51,7 +51,7 @@ def test_a_peer_that_answers_every_tick_is_never_doubted_however_this_node_sleep
 
 
 @given(st.lists(st.floats(0.1, 60.0), max_size=20))
-def test_a_silent_peer_fails_after_as_much_time_as_this_node_was_awake(gaps):
+def test_silent_peer_fails_after_timeout_excluding_local_pauses(gaps):
     detector, now, awake = make(), 0.0, 0.0
     for gap in gaps:
         now += gap

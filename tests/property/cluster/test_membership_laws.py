@@ -39,7 +39,7 @@ def test_merge_is_associative(one, two, three):
 
 
 @given(tables, tables)
-def test_merge_is_idempotent_and_never_forgets(one, two):
+def test_merge_is_idempotent_and_keeps_all_nodes(one, two):
     both = one.merge(two)
 
     assert one.merge(one) == one
@@ -48,7 +48,7 @@ def test_merge_is_idempotent_and_never_forgets(one, two):
 
 
 @given(records, records)
-def test_of_two_records_the_greater_survives(one, two):
+def test_merge_keeps_greater_record(one, two):
     two = type(two)(
         node_id=one.node_id, incarnation=two.incarnation, status=two.status, facts=two.facts
     )
@@ -59,7 +59,7 @@ def test_of_two_records_the_greater_survives(one, two):
 
 
 @given(st.lists(records, max_size=12), st.randoms())
-def test_the_order_in_which_news_arrives_does_not_matter(news, rng):
+def test_merge_is_independent_of_arrival_order(news, rng):
     table = Membership(news)
     rng.shuffle(news)
 
@@ -67,12 +67,12 @@ def test_the_order_in_which_news_arrives_does_not_matter(news, rng):
 
 
 @given(tables)
-def test_a_table_survives_the_wire(table):
+def test_member_table_round_trips_through_json(table):
     assert Membership(records_from_json(table.to_json())) == table
 
 
 @given(records, records)
-def test_a_refutation_beats_the_rumour(own, rumour):
+def test_refutation_beats_the_rumour(own, rumour):
     rumour = record(own.node_id, rumour.incarnation, status=rumour.status)
     refutation = refute(own, rumour)
 
@@ -84,7 +84,7 @@ def test_a_refutation_beats_the_rumour(own, rumour):
 
 
 @given(tables, tables)
-def test_after_one_exchange_both_agree_on_all_but_their_own_observations(ours, theirs):
+def test_one_gossip_exchange_makes_digests_equal(ours, theirs):
     reply = answer("b", theirs, opening("a", ours, {}))
     ours = ours.merge(Membership(reply.records))
     push = closing("a", ours, reply)

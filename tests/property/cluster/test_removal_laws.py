@@ -24,7 +24,7 @@ def test_merge_is_commutative_associative_and_idempotent(one, two, three):
 
 
 @given(sets, sets)
-def test_nothing_is_forgotten_and_the_epoch_never_falls(one, two):
+def test_merge_keeps_all_removals_and_highest_epoch(one, two):
     both = one.merge(two)
 
     assert both.epoch == max(one.epoch, two.epoch)
@@ -33,5 +33,5 @@ def test_nothing_is_forgotten_and_the_epoch_never_falls(one, two):
 
 
 @given(sets)
-def test_what_is_told_is_what_is_known(one):
+def test_removals_round_trip_through_json(one):
     assert removals_from_json(one.to_json()) == one

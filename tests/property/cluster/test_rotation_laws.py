@@ -48,7 +48,7 @@ def require_understanding(members, now_ms):
 @given(
     st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from("abc"), st.booleans()), max_size=60)
 )
-def test_every_member_accepts_what_every_other_one_signs_with(talks):
+def test_members_accept_each_others_signatures_throughout_rotation(talks):
     members = {name: Member(name) for name in "abc"}
     members["a"].secrets = (OLD, NEW)
     now_ms = 10
@@ -70,12 +70,12 @@ def test_every_member_accepts_what_every_other_one_signs_with(talks):
         assert [s.name for s in member.secrets if s.is_accepted(now_ms + GRACE_MS)] == ["new"]
 
 
-def test_a_member_that_says_nothing_holds_a_rotation_up():
+def test_member_without_secret_label_blocks_rotation():
     known = (OLD, NEW)
     assert settled(known, [Use("new", "old"), Use()], 10) == known
     assert signing(settled(known, [Use("new", "old")], 10)) == replace(NEW, signs_from_ms=10)
 
 
-def test_a_label_that_is_none_says_nothing():
+def test_malformed_secret_label_parses_as_empty():
     assert Use.from_label(Use("b", "a").to_label()) == Use("b", "a")
     assert Use.from_label("b") == Use.from_label("") == Use()

@@ -34,14 +34,14 @@ tokens = st.builds(
 
 
 @given(tokens, tokens, tokens)
-def test_the_order_of_news_does_not_matter(a, b, c):
+def test_token_merge_is_order_independent(a, b, c):
     assert merge(a, b) == merge(b, a)
     assert merge(merge(a, b), c) == merge(a, merge(b, c))
     assert merge(a, a) == a
 
 
 @given(tokens, st.lists(tokens, max_size=5))
-def test_a_used_refused_or_revoked_token_never_lives_again(token, news):
+def test_used_refused_or_revoked_token_never_becomes_valid(token, news):
     known = token
     for heard in news:
         known = merge(known, heard)
@@ -51,5 +51,5 @@ def test_a_used_refused_or_revoked_token_never_lives_again(token, news):
 
 
 @given(tokens)
-def test_a_token_survives_the_wire(token):
+def test_token_round_trips_through_json(token):
     assert token_from_json(token.to_json()) == token

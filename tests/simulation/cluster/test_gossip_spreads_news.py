@@ -69,7 +69,7 @@ def budget(size, factor=1.0):
 
 @pytest.mark.parametrize("size", [3, 8, 32, 100])
 @pytest.mark.parametrize("seed", range(3))
-def test_all_know_of_a_join_in_rounds_that_grow_with_the_logarithm(size, seed):
+def test_join_spreads_in_logarithmic_rounds(size, seed):
     world = World(size, seed=seed)
     world.join("new", "node-1")
 
@@ -80,7 +80,7 @@ def test_all_know_of_a_join_in_rounds_that_grow_with_the_logarithm(size, seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_news_gets_through_where_a_third_of_the_messages_is_lost(seed):
+def test_gossip_converges_with_one_third_message_loss(seed):
     world = World(30, seed=seed, loss=0.33)
     world.tables["node-7"] = world.tables["node-7"].merge(Membership([record("node-7", 2)]))
 
@@ -89,7 +89,7 @@ def test_news_gets_through_where_a_third_of_the_messages_is_lost(seed):
     assert {table.get("node-7").incarnation for table in world.tables.values()} == {2}
 
 
-def test_two_halves_that_learned_different_things_agree_after_the_split_heals():
+def test_partitioned_halves_converge_after_healing():
     world = World(10, seed=4)
     left, right = world.names[:5], world.names[5:]
     world.cut = {frozenset((one, two)) for one in left for two in right}

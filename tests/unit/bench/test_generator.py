@@ -52,16 +52,16 @@ def _answer(connection, answer):
 
 
 @pytest.mark.parametrize("answer", [PLAIN, CHUNKED, CLOSING])
-def test_every_answer_counts_once(serve, answer):
+def test_every_response_is_counted_once(serve, answer):
     result = generator.run(serve(answer), generator.Load([[REQUEST] * 3, [REQUEST] * 2, [REQUEST]]))
     assert (result.answers, result.failures) == ([3, 2, 1], 0)
 
 
-def test_a_refusal_is_a_failure(serve):
+def test_error_response_counts_as_failure(serve):
     result = generator.run(serve(REFUSED), generator.Load([[REQUEST] * 4]))
     assert (result.answers, result.failures) == ([4], 4)
 
 
-def test_a_server_that_hangs_up_ends_the_load(serve):
+def test_closed_connection_raises_load_error(serve):
     with pytest.raises(generator.LoadError, match="closed in the middle"):
         generator.run(serve(b"HTTP"), generator.Load([[REQUEST]]))

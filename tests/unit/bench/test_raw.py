@@ -37,7 +37,7 @@ def ask(tmp_path):
 
 
 @pytest.mark.parametrize("size_bytes", [0, 1, INLINE_BYTES_MAX, INLINE_BYTES_MAX + 1, 2**20])
-def test_a_body_comes_back(ask, size_bytes):
+def test_get_returns_stored_body(ask, size_bytes):
     body = bytes(range(256)) * (size_bytes // 256) + b"x" * (size_bytes % 256)
     etag = f'"{hashlib.md5(body, usedforsecurity=False).hexdigest()}"'
     assert ask("PUT", "/b/key", body)[0]["ETag"] == etag
@@ -47,7 +47,7 @@ def test_a_body_comes_back(ask, size_bytes):
     assert ask("GET", "/b/key")[1] == b""
 
 
-def test_parts_make_an_object(ask):
+def test_multipart_upload_assembles_object(ask):
     etags = [
         ask("PUT", "/b/key", part, f"partNumber={number}&uploadId=one")[0]["ETag"].strip('"')
         for number, part in enumerate((b"one", b"two"), 1)
@@ -56,7 +56,7 @@ def test_parts_make_an_object(ask):
     assert ask("HEAD", "/b/key")[0]["Content-Length"] == "6"
 
 
-def test_a_page_lists_one_bucket_in_order(ask):
+def test_listing_returns_sorted_keys_of_one_bucket(ask):
     for key in ("/a/1", "/b/2", "/b/1", "/c/1"):
         ask("PUT", key, b"x")
     page = ask("GET", "/b", query="list-type=2&max-keys=5")[1]

@@ -10,11 +10,11 @@ from tests.bench.s3_bench import medians
 @pytest.mark.parametrize(
     ("value", "text"), [(0.123, "0.12"), (9.99, "9.99"), (12.34, "12.3"), (12345.6, "12,346")]
 )
-def test_a_number_has_the_digits_that_count(value, text):
+def test_number_is_rounded_to_significant_digits(value, text):
     assert report.number(value) == text
 
 
-def test_a_ratio_above_one_means_that_the_node_is_better():
+def test_ratio_above_one_means_that_the_node_is_better():
     servers = {
         "node": {"GET 4 KiB": Figure(200.0, 2.0, 0.05)},
         "slower": {"GET 4 KiB": Figure(100.0, 6.0, 0.05)},
@@ -24,20 +24,20 @@ def test_a_ratio_above_one_means_that_the_node_is_better():
     assert busy == "| GET 4 KiB | 2.00 ms | 6.00 (3.00) |"
 
 
-def test_a_server_that_failed_requests_has_no_figure():
+def test_server_with_failed_requests_shows_errors_instead_of_figure():
     servers = {"node": {"DELETE": Figure(200.0, 2.0, 0.05)}, "broken": {}}
     for text in report.requests(servers).split("\n\n"):
         assert "| errors |" in text
 
 
-def test_the_median_of_rounds_leaves_out_what_failed_once():
+def test_median_omits_measurements_that_failed_in_any_round():
     figures = [Figure(rate, 1.0, 0.1) for rate in (1.0, 9.0, 2.0)]
     rounds = [{"GET": figure, "PUT": figure} for figure in figures]
     del rounds[1]["PUT"]
     assert medians(rounds) == {"GET": Figure(2.0, 1.0, 0.1)}
 
 
-def test_only_what_is_between_the_markers_is_written(tmp_path, monkeypatch, capsys):
+def test_report_replaces_only_text_between_markers(tmp_path, monkeypatch, capsys):
     page = tmp_path / "page.md"
     page.write_text("before\n<!-- one: begin -->\nold\n<!-- one: end -->\nafter\n")
     monkeypatch.setattr(report, "PAGE", page)

@@ -6,7 +6,7 @@ from tests.chaos.history import DamageError, body_of, value_of
 
 
 @pytest.mark.parametrize("size_bytes", [30, 200, 90_000])
-def test_a_body_names_its_write(size_bytes):
+def test_body_encodes_its_write_id(size_bytes):
     body = body_of("v17", size_bytes)
     assert value_of(body) == "v17"
     assert len(body) == size_bytes
@@ -24,6 +24,6 @@ def test_a_body_names_its_write(size_bytes):
     ],
     ids=["empty", "cut", "longer", "one bit", "mixed", "renamed"],
 )
-def test_a_changed_body_is_recognised(damage):
+def test_corrupted_body_is_detected(damage):
     with pytest.raises(DamageError):
         value_of(damage(body_of("v17", 1000)))

@@ -35,7 +35,7 @@ def test_partial_run_replaces_its_own_rows_and_keeps_the_others():
     ]
 
 
-def test_regions_have_a_line_for_each_strategy():
+def test_regions_table_has_row_per_strategy():
     found = [
         Figures("writers", "async", operations=5, conflicts=n, strategy=name, convergence_seconds=2)
         for n, name in enumerate(("custom", "last_write_wins"))
@@ -45,7 +45,7 @@ def test_regions_have_a_line_for_each_strategy():
     assert older.splitlines()[2] == "| writers, `custom` | 0 | 2.0 s |"
 
 
-def test_a_table_is_read_as_it_was_written(tmp_path):
+def test_table_round_trips_through_page(tmp_path):
     page = tmp_path / "page.md"
     page.write_text("before\n<!-- x: begin -->\n<!-- x: end -->\nafter\n")
     write_table(page, "x", "a table")
@@ -55,7 +55,7 @@ def test_a_table_is_read_as_it_was_written(tmp_path):
     assert page.read_text().endswith("\nafter\n")
 
 
-def test_a_page_without_markers_is_left_alone(tmp_path):
+def test_page_without_markers_is_refused(tmp_path):
     page = tmp_path / "page.md"
     page.write_text("nothing\n")
     with pytest.raises(AssertionError, match="lacks the markers of x"):
@@ -63,9 +63,9 @@ def test_a_page_without_markers_is_left_alone(tmp_path):
 
 
 @pytest.mark.parametrize(("share", "value"), [(0.0, 1), (0.5, 51), (0.99, 100), (1.0, 100)])
-def test_a_percentile_has_its_share_below_it(share, value):
+def test_percentile_returns_value_at_rank(share, value):
     assert percentile(range(1, 101), share) == value
 
 
-def test_a_percentile_of_nothing_is_nothing():
+def test_percentile_of_empty_list_is_zero():
     assert percentile([], 0.5) == 0

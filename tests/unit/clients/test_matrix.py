@@ -19,7 +19,7 @@ from tests.clients.step_names import STEP_NAMES
 ALL_PASS = dict.fromkeys(STEP_NAMES, ("pass", ""))
 
 
-def test_a_run_fails_by_a_failed_step_by_an_error_and_by_a_step_that_did_not_run():
+def test_run_fails_on_failed_step_error_or_missing_step():
     assert not Result("one", "HTTP", steps=ALL_PASS).failed
     assert not Result("one", "HTTP", steps=ALL_PASS | {"copy": ("cannot do", "why")}).failed
     assert Result("one", "HTTP", steps=ALL_PASS | {"copy": ("fail", "why")}).failed
@@ -27,26 +27,26 @@ def test_a_run_fails_by_a_failed_step_by_an_error_and_by_a_step_that_did_not_run
     assert Result("one", "HTTP", steps={"list": ("pass", "")}).failed
 
 
-def test_a_client_that_is_not_installed_fails_the_run(tmp_path):
+def test_client_that_is_not_installed_fails_the_run(tmp_path):
     entry = Entry("none", "none.None", SYSTEM, "none", tmp_path / "no-such-program")
     result = matrix.run_client(entry, SimpleNamespace(transport="HTTP"))
     assert result.failed
     assert "no-such-program" in result.error
 
 
-def test_the_page_has_one_row_for_each_client_and_no_other():
+def test_compatibility_page_has_one_row_per_client():
     rows = report.rows_of(report.DOCUMENT.read_text(encoding="utf-8"))
     assert [row[0] for row in rows] == [entry.name for entry in ROSTER], report.OUT_OF_DATE
 
 
-def test_the_page_shows_the_pinned_versions():
+def test_compatibility_page_shows_pinned_versions():
     rows = report.rows_of(report.DOCUMENT.read_text(encoding="utf-8"))
     shown = {row[0]: row[1].split()[-1] for row in rows}
     pinned = {entry.name: entry.pinned_version for entry in ROSTER if entry.pinned_version}
     assert {name: shown.get(name) for name in pinned} == pinned, report.OUT_OF_DATE
 
 
-def test_the_page_is_the_template_with_rows_and_remarks_of_known_clients():
+def test_compatibility_page_matches_template():
     page = report.DOCUMENT.read_text(encoding="utf-8")
     of_clients = {line for entry in ROSTER for line in report.claims(page, entry)}
     rows = tuple(f"| {entry.name} |" for entry in ROSTER)
@@ -66,14 +66,14 @@ def test_the_page_is_the_template_with_rows_and_remarks_of_known_clients():
         ("restic", {"remark": "2 requests"}, True),
     ],
 )
-def test_every_difference_from_the_page_counts_but_an_unpinned_version(name, change, is_noticed):
+def test_page_comparison_ignores_only_unpinned_versions(name, change, is_noticed):
     [entry] = [entry for entry in ROSTER if entry.name == name]
     result = Result(name, "HTTP", "1", ALL_PASS)
     before, after = (report.document([each]) for each in (result, replace(result, **change)))
     assert (report.claims(before, entry) != report.claims(after, entry)) == is_noticed
 
 
-def test_server_errors_fail_a_client_and_what_is_not_built_is_a_remark():
+def test_server_errors_fail_client_but_501_is_only_noted():
     result = Result("one", "HTTP", steps=ALL_PASS)
     matrix.note_server_errors(result, Counter({501: 2}))
     assert not result.failed
@@ -91,7 +91,7 @@ def test_server_errors_are_read_from_the_metrics():
     assert SERVER_ERROR.findall(text) == [("503", "2.0")]
 
 
-def test_the_page_joins_transports_that_agree_and_tells_apart_those_that_do_not():
+def test_page_merges_equal_transport_results_and_splits_others():
     results = [
         Result("one", "HTTP", "1.0", ALL_PASS),
         Result("one", "TLS", "1.0", ALL_PASS | {"list": ("fail", "a | b")}),
@@ -103,19 +103,19 @@ def test_the_page_joins_transports_that_agree_and_tells_apart_those_that_do_not(
     assert "- one (TLS): list, fail: a / b" in page
 
 
-def test_lines_of_a_client_are_taken_in():
+def test_client_output_is_parsed_into_result():
     result = Result("one", "HTTP")
     matrix.take(result, json.dumps({"version": "9"}))
     matrix.take(result, json.dumps({"step": "copy", "outcome": "pass", "detail": "", "seconds": 1}))
     assert (result.version, result.steps) == ("9", {"copy": ("pass", "")})
 
 
-def test_a_difference_is_told_briefly():
+def test_mismatch_message_is_truncated():
     with pytest.raises(AssertionError, match="the body: found 3 bytes b'abc', expected 9999 bytes"):
         same(b"abc", b"d" * 9999, "the body")
 
 
-def test_the_certificate_is_for_loopback_and_bucket_names(tmp_path):
+def test_certificate_covers_loopback_and_bucket_hostnames(tmp_path):
     ca, cert, key = astuple(certificates.make(tmp_path))
     ssl.create_default_context(cafile=ca)
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(cert, key)

@@ -14,7 +14,7 @@ USABLE = {
 }
 
 
-def test_it_has_exactly_the_fields_of_the_specification():
+def test_config_has_exactly_the_specified_fields():
     assert [field.name for field in fields(ClusterConfig)] == [
         "node_id",
         "advertise_addr",
@@ -28,7 +28,7 @@ def test_it_has_exactly_the_fields_of_the_specification():
     ]
 
 
-def test_the_defaults_are_those_of_the_specification():
+def test_config_defaults_match_specification():
     config = ClusterConfig(**USABLE)
 
     assert config.seed_nodes == ()
@@ -39,7 +39,7 @@ def test_the_defaults_are_those_of_the_specification():
     assert config.gossip_interval == timedelta(seconds=1)
 
 
-def test_modes_have_the_words_of_the_setting():
+def test_replication_mode_values_match_setting():
     assert {mode.name: mode.value for mode in ReplicationMode} == {
         "SYNCHRONOUS": "sync",
         "ASYNCHRONOUS": "async",
@@ -64,18 +64,18 @@ def test_modes_have_the_words_of_the_setting():
         ("heartbeat_timeout", timedelta(seconds=9)),
     ],
 )
-def test_a_value_that_cannot_work_is_refused_by_name(field, value):
+def test_invalid_value_error_names_field(field, value):
     with pytest.raises(ConfigError) as caught:
         ClusterConfig(**{**USABLE, field: value})
 
     assert field in caught.value.message
 
 
-def test_ipv6_addresses_are_addresses():
+def test_ipv6_address_is_accepted():
     assert ClusterConfig(**{**USABLE, "advertise_addr": "[fd00::1]:9001"})
 
 
-def test_a_node_is_not_its_own_seed():
+def test_node_is_not_its_own_seed():
     seeds = ["node-2:9001", "192.168.1.10:9001", "node-2:9001"]
 
     assert ClusterConfig(**USABLE, seed_nodes=seeds).other_seeds() == ("node-2:9001",)

@@ -14,27 +14,27 @@ def situation(lifecycle, **known):
     return Situation(lifecycle=lifecycle, **values)
 
 
-def test_a_node_with_nobody_to_find_is_active_at_once():
+def test_node_without_seeds_activates_immediately():
     assert next_step(situation(STARTING, has_seeds=False)) is Step.ACTIVATE
 
 
-def test_a_new_node_that_meets_no_seed_keeps_trying():
+def test_new_node_retries_unreachable_seeds():
     assert next_step(situation(STARTING)) is Step.CONTACT_SEEDS
     assert next_step(situation(STARTING, has_tried=True)) is Step.CONTACT_SEEDS
 
 
-def test_a_node_that_met_a_seed_joins():
+def test_node_joins_after_reaching_seed():
     assert next_step(situation(STARTING, has_met_seed=True)) is Step.JOIN
 
 
-def test_a_member_that_restarts_tries_once_and_goes_on_alone():
+def test_restarted_member_tries_seeds_once_then_continues():
     assert next_step(situation(STARTING, is_member=True)) is Step.CONTACT_SEEDS
     assert next_step(situation(STARTING, is_member=True, has_tried=True)) is Step.JOIN
     assert next_step(situation(JOINING, is_member=True)) is Step.ACTIVATE
 
 
 @pytest.mark.parametrize("is_member", [True, False])
-def test_whoever_joins_compares_itself_with_what_others_have_of_it_first(is_member):
+def test_joining_node_first_compares_state_with_peers(is_member):
     known = {"is_member": is_member, "peers": [info("b")]}
 
     assert next_step(situation(JOINING, **known)) is Step.COMPARE
@@ -42,13 +42,13 @@ def test_whoever_joins_compares_itself_with_what_others_have_of_it_first(is_memb
     assert compared is (Step.ACTIVATE if is_member else Step.COPY)
 
 
-def test_where_all_are_still_joining_nobody_waits_for_anybody():
+def test_node_activates_when_all_peers_are_joining():
     peers = [info("b", lifecycle=JOINING), info("c", lifecycle=STARTING)]
 
     assert next_step(situation(JOINING, peers=peers, has_compared=True)) is Step.ACTIVATE
 
 
-def test_a_new_node_copies_from_an_active_member_first():
+def test_new_node_copies_from_an_active_member_first():
     peers = [info("b", lifecycle=JOINING), info("c")]
 
     known = {"peers": peers, "has_compared": True}
@@ -61,17 +61,17 @@ def test_a_new_node_copies_from_an_active_member_first():
     [info("b", liveness=Liveness.FAILED), info("b", lifecycle=STARTING, is_member=True)],
     ids=["failed", "restarting"],
 )
-def test_a_new_node_is_not_active_without_a_member_to_copy_from(away):
+def test_new_node_is_not_active_without_a_member_to_copy_from(away):
     assert next_step(situation(JOINING, peers=[away], has_compared=True)) is Step.COPY
     assert copy_sources([away]) == ()
 
 
 @pytest.mark.parametrize("lifecycle", [Lifecycle.ACTIVE, Lifecycle.LEAVING, Lifecycle.LEFT])
-def test_elsewhere_there_is_nothing_to_do(lifecycle):
+def test_other_lifecycle_states_need_no_step(lifecycle):
     assert next_step(situation(lifecycle)) is Step.NOTHING
 
 
-def test_copies_come_from_members_at_work_and_last_from_those_that_leave():
+def test_copy_sources_prefer_active_over_leaving_members():
     peers = [
         info("a", lifecycle=Lifecycle.LEAVING),
         info("b"),

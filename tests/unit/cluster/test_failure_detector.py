@@ -34,7 +34,7 @@ def _tick_until(detector, end):
         (1000, Liveness.FAILED),
     ],
 )
-def test_two_missed_heartbeats_are_suspect_and_the_timeout_is_failed(
+def test_peer_is_suspect_after_two_missed_heartbeats_and_failed_after_timeout(
     detector, silence_seconds, expected
 ):
     _tick_until(detector, 100.0 + silence_seconds)
@@ -42,14 +42,14 @@ def test_two_missed_heartbeats_are_suspect_and_the_timeout_is_failed(
     assert detector.verdict("b", 100.0 + silence_seconds) is expected
 
 
-def test_one_word_makes_it_alive_again(detector):
+def test_one_heartbeat_marks_peer_alive_again(detector):
     _tick_until(detector, 130.0)
     detector.observe("b", 130.0)
 
     assert detector.verdict("b", 130.0) is Liveness.ALIVE
 
 
-def test_silence_that_this_node_slept_through_does_not_count(detector):
+def test_local_pause_does_not_count_as_peer_silence(detector):
     _tick_until(detector, 104.0)
 
     assert detector.tick(164.0) == pytest.approx(59.0)
@@ -58,14 +58,14 @@ def test_silence_that_this_node_slept_through_does_not_count(detector):
     assert detector.verdict("b", 175.0) is Liveness.FAILED
 
 
-def test_a_tick_that_is_a_little_late_moves_nothing(detector):
+def test_slightly_late_tick_does_not_extend_timeout(detector):
     _tick_until(detector, 110.0)
 
     assert detector.tick(115.5) == 0.0
     assert detector.verdict("b", 115.5) is Liveness.FAILED
 
 
-def test_a_peer_is_given_the_whole_timeout_from_when_it_is_first_known(detector):
+def test_new_peer_gets_full_timeout(detector):
     detector.expect("c", 120.0)
     detector.expect("c", 130.0)
 
@@ -73,13 +73,13 @@ def test_a_peer_is_given_the_whole_timeout_from_when_it_is_first_known(detector)
     assert detector.verdict("c", 135.0) is Liveness.FAILED
 
 
-def test_old_news_does_not_turn_time_back(detector):
+def test_stale_heartbeat_does_not_rewind_last_seen(detector):
     detector.observe("b", 90.0)
 
     assert detector.verdict("b", 109.0) is Liveness.ALIVE
 
 
-def test_who_is_not_watched_is_not_judged(detector):
+def test_unwatched_peer_is_reported_alive(detector):
     detector.forget({})
 
     assert detector.verdict("b", 1000.0) is Liveness.ALIVE

@@ -18,7 +18,7 @@ from cluster.core.node import Liveness
 from tests.unit.cluster.nodes import address_of, info, record
 
 
-def test_a_round_goes_to_one_member_and_one_seed():
+def test_gossip_round_targets_one_member_and_one_seed():
     peers = [info(name) for name in "bcdef"]
     seeds = [address_of("b"), "never-met:9001"]
 
@@ -29,14 +29,14 @@ def test_a_round_goes_to_one_member_and_one_seed():
         assert chosen[0] in {peer.address for peer in peers}
 
 
-def test_seeds_that_were_never_met_are_tried_too():
+def test_never_contacted_seeds_are_tried():
     rng = random.Random(1)
     tried = {choose_peers([info("b")], ["b:9001", "never-met:9001"], rng)[-1] for _ in range(40)}
 
     assert tried == {"b:9001", "never-met:9001"}
 
 
-def test_members_that_are_heard_are_preferred():
+def test_reachable_members_are_preferred():
     peers = [info("b"), info("c", liveness=Liveness.FAILED)]
 
     assert {choose_peers(peers, [], random.Random(n)) for n in range(20)} == {("b:9001",)}
@@ -44,11 +44,11 @@ def test_members_that_are_heard_are_preferred():
     assert choose_peers(lost, [], random.Random(1)) == ("c:9001",)
 
 
-def test_alone_there_is_nobody_to_talk_to():
+def test_single_node_chooses_no_peers():
     assert choose_peers([], [], random.Random(1)) == ()
 
 
-def test_two_that_agree_exchange_one_digest():
+def test_equal_tables_exchange_only_digest():
     table = Membership([record("a"), record("b")])
 
     reply = answer("b", table, opening("a", table, {}))
@@ -57,7 +57,7 @@ def test_two_that_agree_exchange_one_digest():
     assert closing("a", table, reply) is None
 
 
-def test_two_that_differ_know_the_same_afterwards():
+def test_differing_tables_converge_after_one_exchange():
     ours = Membership([record("a", 2), record("b", 1)])
     theirs = Membership([record("b", 4), record("c", 1)])
 
@@ -69,13 +69,13 @@ def test_two_that_differ_know_the_same_afterwards():
     assert {r.node_id: r.incarnation for r in ours} == {"a": 2, "b": 4, "c": 1}
 
 
-def test_a_message_that_only_tells_is_not_answered_with_a_table():
+def test_push_only_message_gets_no_records_in_reply():
     table = Membership([record("a"), record("b")])
 
     assert answer("b", table, GossipMessage(incarnation=1, records=(record("a"),))).records == ()
 
 
-def test_messages_survive_the_wire():
+def test_messages_round_trip_through_json():
     table = Membership([record("a", 3)])
     message = opening("a", table, {"frontiers": {"1": 2}})
     reply = answer("b", table.merge(Membership([record("b", 2)])), message)
@@ -98,11 +98,11 @@ def test_messages_survive_the_wire():
         {"incarnation": "1"},
     ],
 )
-def test_a_malformed_message_is_refused(data):
+def test_malformed_message_is_refused(data):
     with pytest.raises(MalformedMessage):
         message_from_json(data)
 
 
-def test_a_reply_says_who_answers():
+def test_reply_without_node_id_is_refused():
     with pytest.raises(MalformedMessage):
         reply_from_json({"digest": ""})

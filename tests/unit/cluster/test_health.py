@@ -7,7 +7,7 @@ from cluster.core.node import Lifecycle, Liveness, health_of
 from tests.unit.cluster.nodes import info
 
 
-def test_health_counts_what_shows():
+def test_health_counts_total_healthy_and_failed_nodes():
     nodes = [
         info("a"),
         info("b", liveness=Liveness.FAILED),
@@ -21,7 +21,7 @@ def test_health_counts_what_shows():
 
 
 @pytest.mark.parametrize(("size", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)])
-def test_a_majority_is_more_than_half(size, needed):
+def test_majority_is_more_than_half(size, needed):
     assert majority(size) == needed
 
 

@@ -17,7 +17,7 @@ from cluster.core.node import Lifecycle
 from tests.unit.cluster.nodes import record
 
 
-def test_the_higher_incarnation_wins_whatever_is_said_of_the_lower():
+def test_higher_incarnation_wins_regardless_of_status():
     rumour = record("b", 3, status=Status.LEFT)
     word = record("b", 4)
 
@@ -25,7 +25,7 @@ def test_the_higher_incarnation_wins_whatever_is_said_of_the_lower():
     assert merge_records(word, rumour) is word
 
 
-def test_of_one_incarnation_the_worse_wins():
+def test_worse_status_wins_at_equal_incarnation():
     said = [record("b", 3, status=status) for status in Status]
 
     assert merge_records(said[0], said[1]).status is Status.SUSPECT
@@ -33,13 +33,13 @@ def test_of_one_incarnation_the_worse_wins():
     assert merge_records(said[2], said[3]).status is Status.LEFT
 
 
-def test_of_two_that_share_a_name_all_prefer_the_same_one():
+def test_duplicate_node_id_is_resolved_deterministically():
     one, other = record("b", 3, version="1", status=Status.FAILED), record("b", 3, version="2")
 
     assert merge_records(one, other) is merge_records(other, one) is other
 
 
-def test_a_node_refutes_a_rumour_by_raising_its_incarnation():
+def test_node_refutes_a_rumour_by_raising_its_incarnation():
     own = record("a", 5)
 
     assert refute(own, record("a", 5, status=Status.FAILED)).incarnation == 6
@@ -48,20 +48,20 @@ def test_a_node_refutes_a_rumour_by_raising_its_incarnation():
     assert refute(own, own) is None
 
 
-def test_a_node_that_was_removed_while_away_has_to_join_again():
+def test_node_removed_while_offline_must_rejoin():
     own = record("a", 5)
 
     assert refute(own, record("a", 5, status=Status.LEFT)).must_rejoin
     assert not refute(own, record("a", 5, status=Status.SUSPECT)).must_rejoin
 
 
-def test_a_node_that_has_left_does_not_come_back_by_rumour():
+def test_rumour_does_not_readmit_departed_node():
     own = record("a", 5, status=Status.LEFT, lifecycle=Lifecycle.LEFT)
 
     assert not refute(own, record("a", 7)).must_rejoin
 
 
-def test_doubt_about_who_is_heard_directly_is_not_believed():
+def test_failure_rumour_about_directly_reachable_peer_is_ignored():
     failed = record("b", 3, status=Status.FAILED)
 
     assert ignore_rumours(failed, is_heard_directly=True).status is Status.ALIVE
@@ -70,7 +70,7 @@ def test_doubt_about_who_is_heard_directly_is_not_believed():
     assert ignore_rumours(left, is_heard_directly=True) is left
 
 
-def test_the_digest_leaves_out_what_each_node_observes_for_itself():
+def test_digest_excludes_locally_observed_liveness():
     calm = Membership([record("a"), record("b")])
     worried = Membership([record("a"), record("b", status=Status.FAILED)])
     other = Membership([record("a"), record("b", 2)])
@@ -80,7 +80,7 @@ def test_the_digest_leaves_out_what_each_node_observes_for_itself():
     assert len({calm.digest(), other.digest(), left.digest()}) == 3
 
 
-def test_newer_records_are_those_that_the_other_lacks():
+def test_newer_than_returns_records_the_peer_lacks():
     ours = Membership([record("a", 2), record("b", 1), record("c", 1, status=Status.SUSPECT)])
     theirs = Membership([record("a", 1), record("c", 1)])
 
@@ -88,7 +88,7 @@ def test_newer_records_are_those_that_the_other_lacks():
     assert ours.newer_than(ours) == ()
 
 
-def test_records_survive_the_wire():
+def test_records_round_trip_through_json():
     sent = record("a", 7, actor=2**63 - 256, version="1.2.3", metadata={"zone": "z1"})
 
     assert record_from_json(sent.to_json()) == sent
@@ -117,12 +117,12 @@ def test_fields_of_later_versions_are_ignored():
         {"version": "v" * 256},
     ],
 )
-def test_a_malformed_record_is_refused(change):
+def test_malformed_record_is_refused(change):
     with pytest.raises(MalformedMessage):
         record_from_json({**record("a").to_json(), **change})
 
 
 @pytest.mark.parametrize("data", [None, {}, "text", [None], [1] * (RECORDS_MAX + 1)])
-def test_a_malformed_table_is_refused(data):
+def test_malformed_table_is_refused(data):
     with pytest.raises(MalformedMessage):
         records_from_json(data)

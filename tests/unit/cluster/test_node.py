@@ -6,7 +6,7 @@ from cluster.core.node import Lifecycle, Liveness, NodeState, can_become, projec
 from tests.unit.cluster.nodes import info
 
 
-def test_the_states_are_those_of_the_specification():
+def test_node_states_match_specification():
     assert [s.name for s in NodeState] == ["STARTING", "JOINING", "ACTIVE", "LEAVING", "FAILED"]
 
 
@@ -17,11 +17,11 @@ def test_failed_overrides_every_state(lifecycle):
     assert project(lifecycle, Liveness.ALIVE).value == lifecycle.value
 
 
-def test_who_has_left_never_shows_as_failed():
+def test_departed_node_never_shows_as_failed():
     assert project(Lifecycle.LEFT, Liveness.FAILED) is NodeState.LEAVING
 
 
-def test_a_restart_begins_at_starting_from_anywhere():
+def test_every_state_can_transition_to_starting():
     assert all(can_become(state, Lifecycle.STARTING) for state in Lifecycle)
 
 
@@ -34,7 +34,7 @@ def test_a_restart_begins_at_starting_from_anywhere():
         (Lifecycle.LEAVING, Lifecycle.ACTIVE),
     ],
 )
-def test_steps_that_skip_something_are_not_allowed(old, new):
+def test_transitions_cannot_skip_states(old, new):
     assert not can_become(old, new)
 
 
@@ -49,5 +49,5 @@ def test_steps_that_skip_something_are_not_allowed(old, new):
         (info("a", liveness=Liveness.FAILED), False),
     ],
 )
-def test_requests_go_only_to_members_that_are_heard_and_at_work(node, expected):
+def test_only_reachable_working_members_are_routable(node, expected):
     assert node.is_routable is expected

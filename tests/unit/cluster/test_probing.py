@@ -10,7 +10,7 @@ from tests.unit.cluster.nodes import info
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
-def test_two_living_others_are_asked():
+def test_indirect_probe_uses_two_other_live_members():
     peers = [info(f"n{i}") for i in range(5)] + [info("gone", liveness=Liveness.FAILED)]
     for seed in range(20):
         chosen = [p.node_id for p in choose_helpers(peers, "n0", random.Random(seed))]
@@ -19,7 +19,7 @@ def test_two_living_others_are_asked():
     assert choose_helpers([info("n0")], "n0", random.Random(1)) == []
 
 
-def test_a_hold_begins_at_the_limit_and_doubles():
+def test_hold_down_starts_at_failure_limit_and_doubles():
     def hold(count, limit=3):
         failures = [NOW - timedelta(seconds=i) for i in range(count)]
         until = held_until(failures, NOW, limit=limit)
@@ -31,6 +31,6 @@ def test_a_hold_begins_at_the_limit_and_doubles():
     assert hold(30, limit=0) is None
 
 
-def test_old_failures_count_no_more():
+def test_old_failures_expire():
     failures = [NOW - FLAP_WINDOW, NOW - FLAP_WINDOW - timedelta(hours=1), NOW]
     assert held_until(failures, NOW, limit=2) is None

@@ -16,7 +16,7 @@ from cluster.core import protocol
         ((1, 1), "nonsense", 0),
     ],
 )
-def test_the_newest_version_of_both_is_spoken(monkeypatch, own, theirs, version):
+def test_highest_common_protocol_version_is_chosen(monkeypatch, own, theirs, version):
     monkeypatch.setattr(protocol, "OLDEST", own[0])
     monkeypatch.setattr(protocol, "NEWEST", own[1])
 

@@ -8,7 +8,7 @@ from cluster.core.removal import Removal, Removals, removals_from_json
 GONE = Removal(node_id="node-2", actor=512, epoch=3, removed_by="ann on node-1", at_ms=5)
 
 
-def test_a_removal_holds_for_the_writer_id_it_names():
+def test_removal_applies_only_to_its_writer_id():
     removed = Removals([GONE])
 
     assert removed.find("node-2", 512) == GONE
@@ -35,10 +35,10 @@ def test_before_the_first_removal_the_epoch_is_zero():
         [GONE.to_json()] * 1001,
     ],
 )
-def test_what_is_no_removal_is_refused(data):
+def test_malformed_removal_is_refused(data):
     with pytest.raises(MalformedMessage):
         removals_from_json(data)
 
 
-def test_a_field_of_a_later_version_is_ignored():
+def test_field_of_a_later_version_is_ignored():
     assert removals_from_json([{**GONE.to_json(), "why": "gone"}]) == Removals([GONE])

@@ -5,13 +5,13 @@ from cluster.core.shared_settings import describe, differences, from_label, to_l
 QUORUM = {"MODE": "quorum", "FACTOR": "3"}
 
 
-def test_a_label_tells_all_settings_and_an_older_node_none():
+def test_settings_label_round_trips_and_may_be_empty():
     assert from_label(to_label(QUORUM)) == QUORUM
     assert from_label("") == {}
     assert from_label("MODE=quorum nonsense") == {"MODE": "quorum"}
 
 
-def test_only_what_differs_is_told_with_the_nodes_of_each_value():
+def test_only_differing_settings_are_reported_with_their_nodes():
     found = differences(
         {"a": QUORUM, "b": QUORUM, "c": {**QUORUM, "MODE": "async"}, "of an older version": {}}
     )

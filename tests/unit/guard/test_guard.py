@@ -79,22 +79,22 @@ def test_nothing_again():
         ("below.localhost", True),
     ],
 )
-def test_what_leads_away_from_this_machine(host, expected):
+def test_is_outside_detects_non_local_hosts(host, expected):
     assert guard.is_outside(host, {"own-name"}) is expected
 
 
-def test_the_names_of_a_hosts_file_need_no_server():
+def test_hosts_file_names_are_parsed():
     text = "127.0.0.1 localhost\n# 10.0.0.1 old\n127.0.1.1\tvm vm.lan # this one\n\n"
     assert guard.names_in(text) == {"localhost", "vm", "vm.lan"}
 
 
-def test_the_host_of_every_kind_of_call_is_seen():
+def test_guard_sees_host_of_every_kind_of_socket_call():
     words = [sys.executable, "-c", REAL_CALLS]
     done = subprocess.run(words, capture_output=True, text=True, check=True, cwd=guard.ROOT)
     assert done.stdout.split() == [f"127.0.0.{number}" for number in range(1, 7)]
 
 
-def test_the_test_during_which_a_call_was_refused_fails_and_names_it(tmp_path):
+def test_blocked_call_fails_its_test_and_is_reported(tmp_path):
     (tmp_path / "test_it.py").write_text(TESTS)
     ours = {guard.NAMESPACE, guard.REFUSED, "PYTHONPATH"}
     words = ["-m", "pytest", "-q", "-c", os.devnull, "-p", "no:django", "-p", "no:cacheprovider"]
