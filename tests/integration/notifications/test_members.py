@@ -49,7 +49,7 @@ def stamp_of_member():
     return Stamp(OTHER_ACTOR, next(_numbers), newest + 1)
 
 
-def rules_arrive(stamp, *events, **filters):
+def receive_rules_from_member(stamp, *events, **filters):
     rules = [{"rule_id": "1", "arn": "", "target": "hook", "events": events, "filters": filters}]
     bucket = stored.get_bucket("photos")
     event = ReplicationEvent(
@@ -74,7 +74,7 @@ def test_writes_made_before_their_rule_arrived_are_sent_once(s3, hook, monkeypat
     saved_again = stamp_of_member()
     put(s3, "d.jpg")
     for stamp in (saved, saved_again):
-        rules_arrive(stamp, "s3:ObjectCreated:*", "s3:ObjectRemoved:*", suffix=".jpg")
+        receive_rules_from_member(stamp, "s3:ObjectCreated:*", "s3:ObjectRemoved:*", suffix=".jpg")
     put(s3, "after.jpg")
     assert delivered_keys(hook) == ["a.jpg", "c.jpg", "a.jpg", "d.jpg", "after.jpg"]
     assert S3RecordModel.model_validate(hook.records[2]).eventName == "ObjectRemoved:Delete"
@@ -87,8 +87,8 @@ def test_replaced_rule_applies_to_writes_made_while_it_was_active(s3, hook):
     s3.copy_object(Bucket="photos", Key="copy", CopySource="photos/k")
     removed = stamp_of_member()
     put(s3, "copy-too-late")
-    rules_arrive(removed)
-    rules_arrive(saved, "s3:ObjectCreated:Copy", prefix="copy")
+    receive_rules_from_member(removed)
+    receive_rules_from_member(saved, "s3:ObjectCreated:Copy", prefix="copy")
     assert delivered_keys(hook) == ["copy"]
 
 
@@ -96,7 +96,7 @@ def test_writes_made_before_their_target_arrived_are_sent(s3, hook):
     value = registers.read(targets.SCOPE, "hook")
     targets.delete("hook", author="")
     created = stamp_of_member()
-    rules_arrive(stamp_of_member(), "s3:ObjectCreated:*")
+    receive_rules_from_member(stamp_of_member(), "s3:ObjectCreated:*")
     recovery.run()
     put(s3, "a")
     registers.write(targets.SCOPE, "hook", value, stamp=created, author="")
@@ -109,7 +109,7 @@ def test_writes_trimmed_from_log_are_counted_as_dropped(s3, hook, monkeypatch):
     put(s3, "a", "b")
     ReplicationEventRecord.objects.all().delete()
     put(s3, "c")
-    rules_arrive(saved, "s3:ObjectCreated:*")
+    receive_rules_from_member(saved, "s3:ObjectCreated:*")
     assert delivered_keys(hook) == ["c"]
     assert status.of_all()[0].dropped == 2
 

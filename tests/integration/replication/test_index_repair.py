@@ -20,7 +20,7 @@ from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
 from tests.answers import members_answer
-from tests.integration.storage.test_damaged_rows import COLUMNS, rot
+from tests.integration.storage.test_damaged_rows import COLUMNS, corrupt_column
 
 FOREIGN = 77 << 8
 
@@ -74,7 +74,7 @@ def test_damage_in_any_column_is_repaired_from_member(member, bucket, put, colum
     )
     before = all_rows()
     member.remember(bucket)
-    rot(column, entry.row_id)
+    corrupt_column(column, entry.row_id)
     assert all_rows() != before
     assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
@@ -114,7 +114,7 @@ def test_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, put
     member.remember(bucket)
     [text] = database.fetch_one("SELECT sql FROM sqlite_master WHERE name = 'storage_ov_key'", ())
     define_index(f"{text} WHERE 0")
-    rot("version_id", entry.row_id)
+    corrupt_column("version_id", entry.row_id)
     define_index(text)
     assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
@@ -127,15 +127,15 @@ def test_two_damaged_versions_of_one_key_are_repaired_together(member, bucket, p
     before = all_rows()
     member.remember(bucket)
     for entry in (first, second):
-        rot("etag", entry.row_id)
-        rot("seq", entry.row_id)
+        corrupt_column("etag", entry.row_id)
+        corrupt_column("seq", entry.row_id)
     assert index_repair.repair_rows(first.row_id)
     assert all_rows() == before
 
 
 def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket, put, monkeypatch):
     entry = put("k")
-    rot("etag", entry.row_id)
+    corrupt_column("etag", entry.row_id)
     before = all_rows()
     for _ in range(2):
         assert not index_repair.repair_rows(entry.row_id)
@@ -162,7 +162,7 @@ def test_damaged_row_unknown_to_members_is_not_removed(member, bucket, put):
     put("other")
     member.remember(bucket)
     entry = put("k")
-    rot("size_bytes", entry.row_id)
+    corrupt_column("size_bytes", entry.row_id)
     assert not index_repair.repair_rows(entry.row_id)
     assert ObjectVersion.objects.filter(key="k").exists()
 
@@ -171,7 +171,7 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     entries = [put(f"k{number}") for number in range(3)]
     before = all_rows()
     member.remember(bucket)
-    rot("metadata", entries[1].row_id)
+    corrupt_column("metadata", entries[1].row_id)
     job = worker.start_scrub("test")
     work_on(job)
     job = HealingJob.objects.get(pk=job.pk)
@@ -182,6 +182,6 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
 def test_change_to_damaged_row_is_applied_on_retry(member, region, bucket, put):
     entry = put("k")
     member.remember(bucket)
-    rot("context", entry.row_id)
+    corrupt_column("context", entry.row_id)
     assert region.arrive(bucket, "k", FOREIGN, 1) == "retry"
     assert region.arrive(bucket, "k", FOREIGN, 1) == "applied"

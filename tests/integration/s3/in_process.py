@@ -25,7 +25,7 @@ class _Raw:
         return data
 
 
-def _answer(request, **_):
+def _call_endpoint(request, **_):
     """Give a signed request to the endpoint instead of a socket."""
     parts = urlsplit(request.url)
     body = request.body or b""
@@ -52,7 +52,7 @@ def _text(value):
 
 
 def client_of_views():
-    """Return a client whose requests the views of this process answer."""
+    """Return a client whose requests the views of this process serve."""
     access_keys.create_access_key(access_key_id=ACCESS_KEY, secret_key=SECRET_KEY)
     return client_with(ACCESS_KEY, SECRET_KEY)
 
@@ -74,5 +74,5 @@ def client_with(key, secret, token=None, *, service="s3", **options):
         region_name="us-east-1",
         config=config,
     )
-    client.meta.events.register("before-send", _answer)
+    client.meta.events.register("before-send", _call_endpoint)
     return client

@@ -106,7 +106,7 @@ class Signed:
 
 
 @dataclass
-class Answer:
+class RawResponse:
     status: int
     headers: str
     body: bytes
@@ -120,7 +120,7 @@ class Answer:
 
 
 def send(node, request, body=b"", *, framing="length", awaits_continue=False):
-    """Send a request and its body, and return the answer.
+    """Send a request and its body, and return the response.
 
     `framing` is how the body is delimited: "length", "chunked", or "" for what is in the headers.
     """
@@ -139,18 +139,18 @@ def send(node, request, body=b"", *, framing="length", awaits_continue=False):
         if awaits_continue:
             received = sock.recv(65536)
             if not received.startswith(b"HTTP/1.1 100 "):
-                return _answer(received, sock)
+                return _read_response(received, sock)
             received = received.partition(b"\r\n\r\n")[2]
         sock.sendall(body)
         sock.shutdown(socket.SHUT_WR)
-        return _answer(received, sock)
+        return _read_response(received, sock)
 
 
-def _answer(received, sock):
+def _read_response(received, sock):
     while data := sock.recv(65536):
         received += data
     head, _, body = received.partition(b"\r\n\r\n")
-    return Answer(int(head.split()[1]), head.decode("latin-1"), body)
+    return RawResponse(int(head.split()[1]), head.decode("latin-1"), body)
 
 
 class Chunks:

@@ -11,7 +11,7 @@ EXTRACT = {"snowball-auto-extract": "true"}
 FILES = {"a/1.txt": b"one", "a/ö": b"two" * 50_000, "empty": b""}
 
 
-def packed(files=FILES, mode="w", *, kind=tarfile.REGTYPE):
+def tar_archive(files=FILES, mode="w", *, kind=tarfile.REGTYPE):
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode=mode) as archive:
         for name, body in files.items():
@@ -40,14 +40,14 @@ def refusal(call, *arguments, **named):
 
 @pytest.mark.parametrize("mode", ["w", "w:gz", "w:bz2", "w:xz"])
 def test_archive_files_are_extracted_to_objects(s3, bucket, mode):
-    answer = put(s3, bucket, packed(mode=mode))
+    answer = put(s3, bucket, tar_archive(mode=mode))
     assert answer["ETag"]
     assert stored(s3, bucket) == FILES
 
 
 def test_archive_headers_apply_to_every_extracted_object(s3, bucket):
     metadata = EXTRACT | {"team": "sea", "minio-snowball-prefix": "in/"}
-    put(s3, bucket, packed(), metadata, Tagging="a=b", ServerSideEncryption="AES256")
+    put(s3, bucket, tar_archive(), metadata, Tagging="a=b", ServerSideEncryption="AES256")
     found = s3.head_object(Bucket=bucket, Key="in/a/1.txt")
     assert found["Metadata"] == {"team": "sea"}
     assert found["ServerSideEncryption"] == "AES256"
@@ -58,21 +58,21 @@ def test_archive_headers_apply_to_every_extracted_object(s3, bucket):
 
 def test_directories_become_objects_unless_they_are_ignored(s3, bucket):
     files = {"./": b"", "./d/": b"", "./d/k": b"x"}
-    put(s3, bucket, packed(files), EXTRACT | {"minio-snowball-ignore-dirs": "true"})
+    put(s3, bucket, tar_archive(files), EXTRACT | {"minio-snowball-ignore-dirs": "true"})
     assert stored(s3, bucket) == {"d/k": b"x"}
-    put(s3, bucket, packed(files))
+    put(s3, bucket, tar_archive(files))
     assert stored(s3, bucket) == {"d/": b"", "d/k": b"x"}
 
 
 def nested_headers():
-    """Return thousands of headers of which each is about the next one."""
+    """Return thousands of headers of which each extends the next one."""
     info = tarfile.TarInfo("n" * 150)
     block = info.tobuf(tarfile.GNU_FORMAT)
     return block[:1024] * 5000
 
 
 def truncated():
-    return packed()[:80_000]
+    return tar_archive()[:80_000]
 
 
 @pytest.mark.parametrize(
@@ -82,13 +82,13 @@ def truncated():
         (b"no archive at all" * 100, "InvalidRequest"),
         (truncated(), "InvalidRequest"),
         (nested_headers(), "InvalidRequest"),
-        (packed(mode="w:gz")[:300], "InvalidRequest"),
+        (tar_archive(mode="w:gz")[:300], "InvalidRequest"),
         (
-            packed({"fine": b"x"})[:1024] + packed({"link": b""}, kind=tarfile.SYMTYPE),
+            tar_archive({"fine": b"x"})[:1024] + tar_archive({"link": b""}, kind=tarfile.SYMTYPE),
             "InvalidRequest",
         ),
-        (packed({"fine": b"x", "k" * 1025: b"x"}), "KeyTooLongError"),
-        (packed({f"{number}": b"" for number in range(10_001)}), "EntityTooLarge"),
+        (tar_archive({"fine": b"x", "k" * 1025: b"x"}), "KeyTooLongError"),
+        (tar_archive({f"{number}": b"" for number in range(10_001)}), "EntityTooLarge"),
     ],
 )
 def test_invalid_archive_stores_no_objects(s3, bucket, body, code):
@@ -99,9 +99,9 @@ def test_invalid_archive_stores_no_objects(s3, bucket, body, code):
 def test_unsupported_archive_options_return_not_implemented(s3, bucket):
     names = {"Bucket": bucket, "Key": "snowball.tar", "Metadata": EXTRACT}
     assert refusal(s3.create_multipart_upload, **names) == "NotImplemented"
-    assert refusal(put, s3, bucket, packed(), IfNoneMatch="*") == "NotImplemented"
+    assert refusal(put, s3, bucket, tar_archive(), IfNoneMatch="*") == "NotImplemented"
     errors = EXTRACT | {"minio-snowball-ignore-errors": "true"}
-    assert refusal(put, s3, bucket, packed(), errors) == "NotImplemented"
+    assert refusal(put, s3, bucket, tar_archive(), errors) == "NotImplemented"
     assert stored(s3, bucket) == {}
 
 
@@ -113,9 +113,9 @@ def test_archive_cannot_write_outside_allowed_prefix(node, s3, bucket):
     s3.put_bucket_policy(Bucket=bucket, Policy=policy % bucket)
     headers = {"x-amz-meta-snowball-auto-extract": "true"}
     url = f"{node.url}/{bucket}/a/snowball.tar"
-    answer = requests.put(url, data=packed(), headers=headers, timeout=10)
+    answer = requests.put(url, data=tar_archive(), headers=headers, timeout=10)
     assert answer.status_code == 403
     assert stored(s3, bucket) == {}
-    allowed = packed({"a/1": b"x", "a/2": b"y"})
+    allowed = tar_archive({"a/1": b"x", "a/2": b"y"})
     assert requests.put(url, data=allowed, headers=headers, timeout=10).status_code == 200
     assert set(stored(s3, bucket)) == {"a/1", "a/2"}

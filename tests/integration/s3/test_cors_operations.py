@@ -65,14 +65,14 @@ def test_invalid_cors_configuration_keeps_previous_one(bucket):
     assert b"<AllowedMethod>GET</AllowedMethod>" in run("GET").content
 
 
-def ask(**headers):
+def preflight(**headers):
     named = {"origin": ORIGIN, "access_control_request_method": "GET"} | headers
     return cors.preflight(send("OPTIONS", key="cat", **{k: v for k, v in named.items() if v}))
 
 
 def test_allowed_preflight_returns_cors_headers(bucket):
     run("PUT", DOCUMENT)
-    answer = ask(access_control_request_headers="X-Amz-Date, x-other")
+    answer = preflight(access_control_request_headers="X-Amz-Date, x-other")
     assert answer.status_code == 200
     assert answer.content == b""
     assert answer["Access-Control-Allow-Origin"] == ORIGIN
@@ -96,16 +96,16 @@ def test_allowed_preflight_returns_cors_headers(bucket):
 )
 def test_unmatched_preflight_is_refused(bucket, headers, code):
     run("PUT", DOCUMENT)
-    assert code_of(lambda: ask(**headers)) == code
+    assert code_of(lambda: preflight(**headers)) == code
 
 
 def test_preflight_without_cors_rules_or_bucket_is_forbidden(bucket):
-    assert code_of(ask) == "AccessForbidden"
+    assert code_of(preflight) == "AccessForbidden"
     request = send("OPTIONS", bucket="other", origin=ORIGIN, access_control_request_method="GET")
     assert code_of(lambda: cors.preflight(request)) == "AccessForbidden"
 
 
-def decorated(method, **headers):
+def allowed_origin(method, **headers):
     response, request = HttpResponse(status=404), send(method, **headers)
     assert request.bucket.name == "photos"
     cors.add_headers_for(request, response)
@@ -114,14 +114,14 @@ def decorated(method, **headers):
 
 def test_responses_including_errors_carry_cors_headers(bucket):
     run("PUT", DOCUMENT)
-    assert decorated("GET", origin=ORIGIN) == ORIGIN
-    assert decorated("GET") is None
-    assert decorated("PUT", origin=ORIGIN) is None
-    assert decorated("PUT", origin=ORIGIN, access_control_request_method="GET") == ORIGIN
-    assert decorated("GET", origin="http://a.example") is None
+    assert allowed_origin("GET", origin=ORIGIN) == ORIGIN
+    assert allowed_origin("GET") is None
+    assert allowed_origin("PUT", origin=ORIGIN) is None
+    assert allowed_origin("PUT", origin=ORIGIN, access_control_request_method="GET") == ORIGIN
+    assert allowed_origin("GET", origin="http://a.example") is None
 
 
 def test_non_ascii_origin_is_echoed_unchanged(bucket):
     run("PUT", DOCUMENT)
     origin = "https://é.example".encode().decode("latin-1")
-    assert decorated("GET", origin=origin) == origin
+    assert allowed_origin("GET", origin=origin) == origin

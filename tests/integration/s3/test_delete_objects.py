@@ -33,14 +33,14 @@ def results(s3, *items, bucket="many", **more):
     return "".join(one["Key"] for one in answer.get("Deleted", [])), errors
 
 
-def left(s3):
+def remaining_keys(s3):
     return "".join(one["Key"] for one in s3.list_objects_v2(Bucket="many").get("Contents", []))
 
 
 def test_failed_key_does_not_stop_batch_or_leave_log_gap(s3):
     found = results(s3, "a", {"Key": "b", "ETag": "other"}, "c", "d", "d", "x")
     assert found == ("acddx", {"b": "PreconditionFailed"})
-    assert left(s3) == "be"
+    assert remaining_keys(s3) == "be"
     numbers = sum(ClockShard.objects.values_list("seq", flat=True))
     assert ReplicationEventRecord.objects.count() == numbers
 
@@ -52,13 +52,13 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     monkeypatch.setattr(engine, "complete", unconfirmed)
     codes = dict.fromkeys("abc", WriteIndeterminate.code) | dict.fromkeys("de", "SlowDown")
     assert results(s3, *"abcde") == ("", codes)
-    assert left(s3) == "de"
+    assert remaining_keys(s3) == "de"
 
 
 def test_keys_left_at_timeout_return_slow_down_and_are_kept(s3, monkeypatch):
     monkeypatch.setattr(delete, "RUN_SECONDS_MAX", 0)
     assert results(s3, *"abcde") == ("abc", dict.fromkeys("de", "SlowDown"))
-    assert left(s3) == "de"
+    assert remaining_keys(s3) == "de"
 
 
 def test_request_timing_out_in_queue_deletes_nothing(s3, monkeypatch):
@@ -75,7 +75,7 @@ def test_request_timing_out_in_queue_deletes_nothing(s3, monkeypatch):
     monkeypatch.setattr(delete, "WAIT_SECONDS_MAX", 0)
     monkeypatch.setattr(object_writes, "delete_objects", start_another)
     assert results(s3, "a") == ("a", {})
-    assert left(s3) == "cde"
+    assert remaining_keys(s3) == "cde"
 
 
 def test_bypassing_governance_needs_its_permission(s3):

@@ -18,7 +18,7 @@ CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": KEY}
 OTHER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": bytes(32)}
 
 
-def as_text(key):
+def encoded_key_arguments(key):
     """Return a key as botocore sends it for the operations that it does not encode keys for."""
     return {
         "SSECustomerAlgorithm": "AES256",
@@ -171,8 +171,8 @@ def test_completing_sse_c_upload_with_checksums_requires_key(s3, bucket):
     whole = {**named, "MultipartUpload": {"Parts": [listed]}}
     assert code_of(s3.complete_multipart_upload, **whole) == "InvalidRequest"
     assert code_of(s3.complete_multipart_upload, **whole, **OTHER) == "InvalidRequest"
-    assert code_of(s3.list_parts, **named, **as_text(bytes(32))) == "InvalidRequest"
-    assert len(s3.list_parts(**named, **as_text(KEY))["Parts"]) == 1
+    assert code_of(s3.list_parts, **named, **encoded_key_arguments(bytes(32))) == "InvalidRequest"
+    assert len(s3.list_parts(**named, **encoded_key_arguments(KEY))["Parts"]) == 1
     done = s3.complete_multipart_upload(**whole, **CUSTOMER)
     assert done["ETag"].endswith('-1"')
     assert s3.get_object(Bucket=bucket, Key="k", **CUSTOMER)["Body"].read() == SMALL
@@ -191,9 +191,13 @@ def test_get_attributes_and_copy_require_matching_customer_key(node, s3, bucket)
     s3.put_object(Bucket=bucket, Key="sealed", Body=SMALL, **CUSTOMER)
     s3.put_object(Bucket=bucket, Key="open", Body=SMALL)
     asked = {"Bucket": bucket, "ObjectAttributes": ["ObjectSize"]}
-    sized = s3.get_object_attributes(Key="sealed", **asked, **as_text(KEY))
+    sized = s3.get_object_attributes(Key="sealed", **asked, **encoded_key_arguments(KEY))
     assert sized["ObjectSize"] == len(SMALL)
-    for key, wrong in (("sealed", {}), ("sealed", as_text(bytes(32))), ("open", as_text(KEY))):
+    for key, wrong in (
+        ("sealed", {}),
+        ("sealed", encoded_key_arguments(bytes(32))),
+        ("open", encoded_key_arguments(KEY)),
+    ):
         assert code_of(s3.get_object_attributes, Key=key, **asked, **wrong) == "InvalidRequest"
     request = Signed(f"/{bucket}/open", method="GET", query={"attributes": ""})
     request.headers = {
@@ -206,7 +210,7 @@ def test_get_attributes_and_copy_require_matching_customer_key(node, s3, bucket)
 
 
 def test_customer_key_over_http_is_accepted_only_from_localhost(node, s3, bucket):
-    values = zip(("algorithm", "key", "key-md5"), as_text(KEY).values(), strict=True)
+    values = zip(("algorithm", "key", "key-md5"), encoded_key_arguments(KEY).values(), strict=True)
     key = {f"x-amz-server-side-encryption-customer-{name}": value for name, value in values}
 
     def put(proto):
@@ -268,7 +272,7 @@ def test_bucket_default_encryption_applies_to_multipart_and_copy(s3, bucket):
         assert found["Body"].read() == SMALL and found["ServerSideEncryption"] == "AES256"
 
 
-def damaged(node, s3, bucket, change, size=300_000):
+def store_and_corrupt(node, s3, bucket, change, size=300_000):
     """Store an encrypted object, change its file, and return how reading it goes."""
     body = os.urandom(size)
     before = set((node.directory / "blobs").rglob("*"))
@@ -281,7 +285,7 @@ def damaged(node, s3, bucket, change, size=300_000):
 
 
 def test_corrupt_first_frame_returns_internal_error(node, s3, bucket):
-    _, get = damaged(node, s3, bucket, lambda stored: stored[:100] + b"?" + stored[101:])
+    _, get = store_and_corrupt(node, s3, bucket, lambda stored: stored[:100] + b"?" + stored[101:])
     assert code_of(get, Bucket=bucket, Key="k") == "InternalError"
 
 
@@ -289,7 +293,7 @@ def test_corrupt_later_frame_aborts_response(node, s3, bucket):
     # Not so near that it is found before the answer begins.
     size = 6 * 2**20
     place = frame_span(5 * 2**20, 1, size).offset + 5
-    body, get = damaged(
+    body, get = store_and_corrupt(
         node, s3, bucket, lambda s: s[:place] + bytes([s[place] ^ 1]) + s[place + 1 :], size
     )
     with pytest.raises((ResponseStreamingError, IncompleteReadError)):

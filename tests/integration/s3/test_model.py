@@ -86,7 +86,7 @@ def s3(db, monkeypatch):
 
 
 def sample(shape):
-    """Return the least that a client would send for a shape."""
+    """Return the minimal value that a client would send for a shape."""
     if isinstance(shape, StructureShape):
         names = shape.required_members or (list(shape.members)[:1] if shape.is_tagged_union else [])
         return {name: sample(shape.members[name]) for name in names}
@@ -98,7 +98,7 @@ def sample(shape):
     return values[shape.type_name]
 
 
-def ask(s3, operation, arguments):
+def call_operation(s3, operation, arguments):
     shape = MODEL.operation_model(operation).input_shape
     known = {name: value for name, value in WHERE.items() if shape and name in shape.members}
     return getattr(s3, xform_name(operation))(**known | arguments)
@@ -125,7 +125,7 @@ def test_unsupported_operations_are_refused(s3, operation):
     shape = MODEL.operation_model(operation).input_shape
     arguments = {name: value for name, value in sample(shape).items() if name not in WHERE}
     with pytest.raises(ClientError) as caught:
-        ask(s3, operation, arguments)
+        call_operation(s3, operation, arguments)
     answer = caught.value.response
     if operation in ("ListDirectoryBuckets", "WriteGetObjectResponse"):
         # They are signed for other services.
@@ -149,7 +149,7 @@ def test_unsupported_request_parameters_are_refused(s3, member):
     value = [member.value] if isinstance(last, ListShape) and member.value else member.value
     place[member.path[-1]] = value or sample(last)
     with pytest.raises(ClientError) as caught:
-        ask(s3, member.operation, arguments)
+        call_operation(s3, member.operation, arguments)
     assert caught.value.response["Error"]["Code"] in REASONS
 
 
@@ -158,7 +158,7 @@ def test_requests_succeed_without_unsupported_parameters(s3, operation):
     arguments = dict(SOUND[operation])
     if operation == "AbortMultipartUpload":
         arguments["UploadId"] = s3.create_multipart_upload(**WHERE)["UploadId"]
-    ask(s3, operation, arguments)
+    call_operation(s3, operation, arguments)
 
 
 def test_writes_accepting_version_id_match_aws_model():

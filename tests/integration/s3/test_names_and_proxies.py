@@ -107,7 +107,7 @@ def test_local_proxy_is_trusted_when_it_terminates_tls(given, trusted):
 
 @pytest.fixture
 def behind(db, settings, tmp_path):
-    """Return a client whose requests a proxy on this machine hands on, with headers of its own."""
+    """Return a client whose requests a proxy on this machine forwards, with added headers."""
     settings.RS3GW_DATA_DIR = tmp_path
     identity.ensure()
     clock_shards.init_clock()
@@ -137,7 +137,7 @@ def deny(**condition):
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
-def is_let_in(client):
+def is_put_allowed(client):
     try:
         client.put_object(Bucket="photos", Key="k", Body=io.BytesIO(b"x"))
     except ClientError as error:
@@ -149,21 +149,21 @@ def is_let_in(client):
 def test_tls_at_trusted_proxy_satisfies_secure_transport(behind, settings):
     policy = deny(Bool={"aws:SecureTransport": "false"})
     behind().put_bucket_policy(Bucket="photos", Policy=policy)
-    assert is_let_in(behind(x_forwarded_proto="https"))
-    assert not is_let_in(behind(x_forwarded_proto="http"))
-    assert is_let_in(behind(forwarded="for=192.0.2.1;proto=https", x_forwarded_proto="https"))
+    assert is_put_allowed(behind(x_forwarded_proto="https"))
+    assert not is_put_allowed(behind(x_forwarded_proto="http"))
+    assert is_put_allowed(behind(forwarded="for=192.0.2.1;proto=https", x_forwarded_proto="https"))
     settings.RS3GW_TRUSTED_PROXIES = ()
-    assert not is_let_in(behind(x_forwarded_proto="https"))
+    assert not is_put_allowed(behind(x_forwarded_proto="https"))
 
 
 def test_source_ip_comes_from_trusted_proxy_header(behind, settings):
     policy = deny(NotIpAddress={"aws:SourceIp": "192.0.2.0/24"})
     behind().put_bucket_policy(Bucket="photos", Policy=policy)
-    assert is_let_in(behind(x_forwarded_for="192.0.2.1"))
-    assert not is_let_in(behind(x_forwarded_for="192.0.2.1, 198.51.100.1"))
-    assert not is_let_in(behind(x_forwarded_for="unknown"))
+    assert is_put_allowed(behind(x_forwarded_for="192.0.2.1"))
+    assert not is_put_allowed(behind(x_forwarded_for="192.0.2.1, 198.51.100.1"))
+    assert not is_put_allowed(behind(x_forwarded_for="unknown"))
     settings.RS3GW_TRUSTED_PROXIES = ()
-    assert not is_let_in(behind(x_forwarded_for="192.0.2.1"))
+    assert not is_put_allowed(behind(x_forwarded_for="192.0.2.1"))
 
 
 def test_location_uses_forwarded_host_and_scheme(behind):

@@ -29,8 +29,8 @@ def post(url, fields, body=BODY, filename="f.bin"):
     )
 
 
-def old_form(bucket, *conditions, minutes=5, secret=SECRET_KEY, **fields):
-    """Return the fields of a form in the older signature."""
+def v2_form(bucket, *conditions, minutes=5, secret=SECRET_KEY, **fields):
+    """Return the fields of a form with Signature Version 2."""
     until = datetime.now(UTC) + timedelta(minutes=minutes)
     document = {
         "expiration": until.strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -47,7 +47,7 @@ def old_form(bucket, *conditions, minutes=5, secret=SECRET_KEY, **fields):
     }
 
 
-def is_there(s3, bucket, key="posted"):
+def is_stored(s3, bucket, key="posted"):
     try:
         return s3.get_object(Bucket=bucket, Key=key)["Body"].read() == BODY
     except ClientError:
@@ -75,9 +75,9 @@ def test_boto3_presigned_post_stores_object(s3, bucket):
 
 
 def test_signature_v2_form_stores_object(node, s3, bucket):
-    answer = post(f"{node.url}/{bucket}", old_form(bucket))
+    answer = post(f"{node.url}/{bucket}", v2_form(bucket))
     assert answer.status_code == 204, answer.text
-    assert is_there(s3, bucket)
+    assert is_stored(s3, bucket)
 
 
 @pytest.mark.parametrize(
@@ -96,12 +96,12 @@ def test_signature_v2_form_stores_object(node, s3, bucket):
     ],
 )
 def test_tampered_v2_form_stores_nothing(node, s3, bucket, change, code):
-    answer = post(f"{node.url}/{bucket}", old_form(bucket) | change)
+    answer = post(f"{node.url}/{bucket}", v2_form(bucket) | change)
     assert f"<Code>{code}</Code>" in answer.text
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
-def new_form(s3, bucket, **fields):
+def v4_form(s3, bucket, **fields):
     """Return the URL and the fields of a form in version 4 of the signature."""
     conditions = [{name: value} for name, value in fields.items()]
     made = s3.generate_presigned_post(bucket, "posted", Fields=fields, Conditions=conditions)
@@ -125,7 +125,7 @@ def new_form(s3, bucket, **fields):
     ],
 )
 def test_tampered_v4_form_stores_nothing(s3, bucket, change, code):
-    url, fields = new_form(s3, bucket, acl="private")
+    url, fields = v4_form(s3, bucket, acl="private")
     assert post(url, fields | change).status_code in (400, 403)
     assert f"<Code>{code}" in post(url, fields | change).text
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
@@ -133,14 +133,14 @@ def test_tampered_v4_form_stores_nothing(s3, bucket, change, code):
 
 
 def test_policy_checks_key_after_filename_substitution(node, s3, bucket):
-    fields = old_form(bucket, ["starts-with", "$key", "f."], key="${filename}")
+    fields = v2_form(bucket, ["starts-with", "$key", "f."], key="${filename}")
     assert post(f"{node.url}/{bucket}", fields).status_code == 204
-    assert is_there(s3, bucket, "f.bin")
+    assert is_stored(s3, bucket, "f.bin")
     assert post(f"{node.url}/{bucket}", fields, filename="g.bin").status_code == 403
 
 
 def test_content_type_of_file_part_is_ignored(s3, bucket):
-    url, fields = new_form(s3, bucket)
+    url, fields = v4_form(s3, bucket)
     part = {"file": ("x.html", BODY, "text/html")}
     assert requests.post(url, data=fields, files=part, timeout=10).status_code == 204
     assert s3.head_object(Bucket=bucket, Key="posted")["ContentType"] == "binary/octet-stream"
@@ -157,21 +157,21 @@ def test_field_with_invalid_header_name_is_refused(node, s3, bucket):
 @pytest.mark.parametrize("target", ["http://[bad", "javascript:alert(1)", "/x", "https://", ""])
 def test_invalid_redirect_url_is_ignored(node, s3, bucket, target):
     condition = ["starts-with", "$success_action_redirect", ""]
-    form = old_form(bucket, condition, success_action_redirect=target)
+    form = v2_form(bucket, condition, success_action_redirect=target)
     assert post(f"{node.url}/{bucket}", form).status_code == 204
-    assert is_there(s3, bucket)
+    assert is_stored(s3, bucket)
 
 
 def test_redirect_location_is_percent_encoded(node, s3, bucket):
     condition = ["starts-with", "$success_action_redirect", ""]
-    form = old_form(bucket, condition, success_action_redirect="http://h/ü\r\nX: y?a=1#end")
+    form = v2_form(bucket, condition, success_action_redirect="http://h/ü\r\nX: y?a=1#end")
     location = post(f"{node.url}/{bucket}", form).headers["Location"]
     assert location.startswith("http://h/%C3%BC") and location.endswith("#end")
     assert "?a=1&bucket=" in location
 
 
 def test_virtual_hosted_location_omits_bucket_from_path(node, s3, bucket):
-    form = old_form(bucket, {"success_action_status": "201"}, success_action_status="201")
+    form = v2_form(bucket, {"success_action_status": "201"}, success_action_status="201")
     host = f"{bucket}.s3.localhost:{node.port}"
     answer = requests.post(
         node.url, data=form, files={"file": BODY}, headers={"Host": host}, timeout=10
@@ -180,31 +180,31 @@ def test_virtual_hosted_location_omits_bucket_from_path(node, s3, bucket):
     root = ElementTree.fromstring(answer.content)
     assert root.tag == "PostResponse"
     assert [child.text for child in root[:3]] == [f"http://{host}/posted", bucket, "posted"]
-    assert is_there(s3, bucket)
+    assert is_stored(s3, bucket)
 
 
 def test_expired_form_is_refused(node, s3, bucket):
-    answer = post(f"{node.url}/{bucket}", old_form(bucket, minutes=-1))
-    assert answer.status_code == 403 and not is_there(s3, bucket)
+    answer = post(f"{node.url}/{bucket}", v2_form(bucket, minutes=-1))
+    assert answer.status_code == 403 and not is_stored(s3, bucket)
 
 
 @pytest.mark.parametrize(("low", "high", "status"), [(0, 5, 400), (100, 200, 400), (0, 50, 204)])
 def test_content_length_range_is_enforced(node, s3, bucket, low, high, status):
-    form = old_form(bucket, ["content-length-range", low, high])
+    form = v2_form(bucket, ["content-length-range", low, high])
     assert post(f"{node.url}/{bucket}", form).status_code == status
-    assert is_there(s3, bucket) is (status == 204)
+    assert is_stored(s3, bucket) is (status == 204)
 
 
 def test_success_action_fields_select_status_and_redirect(node, s3, bucket):
     any_status = ["starts-with", "$success_action_status", ""]
-    form = old_form(bucket, any_status, success_action_status="201")
+    form = v2_form(bucket, any_status, success_action_status="201")
     answer = post(f"{node.url}/{bucket}", form)
     assert answer.status_code == 201 and "<Key>posted</Key>" in answer.text
-    form = old_form(bucket, any_status, success_action_status="404")
+    form = v2_form(bucket, any_status, success_action_status="404")
     assert post(f"{node.url}/{bucket}", form).status_code == 204
     target = "https://127.0.0.1:9/done?x=1"
     condition = ["eq", "$success_action_redirect", target]
-    form = old_form(bucket, condition, success_action_redirect=target)
+    form = v2_form(bucket, condition, success_action_redirect=target)
     answer = post(f"{node.url}/{bucket}", form)
     assert answer.status_code == 303
     assert answer.headers["Location"].startswith(f"{target}&bucket={bucket}&key=posted&etag=%22")
@@ -214,7 +214,7 @@ def test_form_without_policy_is_anonymous(node, s3, bucket):
     assert post(f"{node.url}/{bucket}", {"key": "posted"}).status_code == 403
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     assert post(f"{node.url}/{bucket}", {"key": "posted"}).status_code == 204
-    assert is_there(s3, bucket)
+    assert is_stored(s3, bucket)
 
 
 def test_tagging_and_checksum_fields_are_applied(node, s3, bucket):
@@ -222,11 +222,11 @@ def test_tagging_and_checksum_fields_are_applied(node, s3, bucket):
     digest = base64.b64encode(hashlib.sha256(BODY).digest()).decode()
     conditions = (["starts-with", "$tagging", ""], ["starts-with", "$x-amz-checksum-sha256", ""])
     more = {"tagging": tags, "x-amz-checksum-sha256": digest}
-    assert post(f"{node.url}/{bucket}", old_form(bucket, *conditions, **more)).status_code == 204
+    assert post(f"{node.url}/{bucket}", v2_form(bucket, *conditions, **more)).status_code == 204
     found = s3.get_object_tagging(Bucket=bucket, Key="posted")["TagSet"]
     assert found == [{"Key": "a", "Value": "1"}]
     more["x-amz-checksum-sha256"] = base64.b64encode(bytes(32)).decode()
-    answer = post(f"{node.url}/{bucket}", old_form(bucket, *conditions, **more))
+    answer = post(f"{node.url}/{bucket}", v2_form(bucket, *conditions, **more))
     assert "<Code>BadDigest</Code>" in answer.text
 
 
@@ -234,7 +234,7 @@ def test_chunked_form_body_is_accepted(node, s3, bucket):
     boundary = uuid.uuid4().hex
     parts = [
         f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'.encode()
-        for name, value in old_form(bucket).items()
+        for name, value in v2_form(bucket).items()
     ]
     head = f'--{boundary}\r\nContent-Disposition: form-data; name="file"\r\n\r\n'.encode()
     body = [*parts, head, BODY, f"\r\n--{boundary}--\r\n".encode()]
@@ -245,7 +245,7 @@ def test_chunked_form_body_is_accepted(node, s3, bucket):
         timeout=10,
     )
     assert answer.status_code == 204, answer.text
-    assert is_there(s3, bucket)
+    assert is_stored(s3, bucket)
 
 
 def test_post_without_a_form_is_refused(node, bucket):

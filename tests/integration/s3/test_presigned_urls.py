@@ -30,7 +30,7 @@ MD5 = base64.b64encode(hashlib.md5(BODY).digest()).decode()
 
 
 def client(node, **config):
-    """Return a client that signs as boto3 does when nobody says how."""
+    """Return a client that signs as boto3 does by default."""
     return boto3.client(
         "s3",
         endpoint_url=node.url,

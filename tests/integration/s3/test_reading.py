@@ -15,7 +15,7 @@ def etag(s3, bucket):
     return s3.put_object(Bucket=bucket, Key="k", Body=BODY, CacheControl="max-age=5")["ETag"]
 
 
-def ask(node, bucket, *, method="GET", key="k", query=None, **headers):
+def signed_read(node, bucket, *, method="GET", key="k", query=None, **headers):
     """Send a signed GET or HEAD; return its status, headers by lower-case name, and body."""
     sent = {name.replace("_", "-"): value for name, value in headers.items()}
     request = Signed(f"/{bucket}/{key}", method=method, headers=sent, query=query or {}).sign()
@@ -25,19 +25,19 @@ def ask(node, bucket, *, method="GET", key="k", query=None, **headers):
 
 
 def test_if_range_resumes_only_unchanged_object(node, s3, bucket, etag):
-    status, headers, rest = ask(node, bucket, range="bytes=5-", if_range=etag)
+    status, headers, rest = signed_read(node, bucket, range="bytes=5-", if_range=etag)
     assert (status, rest) == (206, BODY[5:])
     date = headers["last-modified"]
-    assert ask(node, bucket, range="bytes=5-", if_range=date)[0] == 206
+    assert signed_read(node, bucket, range="bytes=5-", if_range=date)[0] == 206
     s3.put_object(Bucket=bucket, Key="k", Body=b"another object")
-    status, headers, body = ask(node, bucket, range="bytes=5-", if_range=etag)
+    status, headers, body = signed_read(node, bucket, range="bytes=5-", if_range=etag)
     assert (status, body) == (200, b"another object")
     assert "content-range" not in headers
     # The range may lie behind the end of what is there now.
-    assert ask(node, bucket, range="bytes=20000-", if_range=etag)[0] == 200
+    assert signed_read(node, bucket, range="bytes=20000-", if_range=etag)[0] == 200
     old = "Mon Jan 12 03:04:05 2015"
-    assert ask(node, bucket, range="bytes=5-", if_range=old)[0] == 200
-    assert ask(node, bucket, method="HEAD", range="bytes=5-", if_range=old)[0] == 200
+    assert signed_read(node, bucket, range="bytes=5-", if_range=old)[0] == 200
+    assert signed_read(node, bucket, method="HEAD", range="bytes=5-", if_range=old)[0] == 200
 
 
 def test_head_of_bucket_or_missing_key_omits_content_length(node, bucket):
@@ -67,36 +67,36 @@ def test_unsupported_method_returns_405_with_allow_header(node):
 
 
 def test_multiple_ranges_return_whole_object(node, bucket, etag):
-    status, headers, body = ask(node, bucket, range="bytes=0-1,5-6")
+    status, headers, body = signed_read(node, bucket, range="bytes=0-1,5-6")
     assert (status, body, headers["accept-ranges"]) == (200, BODY, "bytes")
 
 
 def test_range_past_end_returns_416_with_object_size(node, bucket, etag):
     for method in ("GET", "HEAD"):
-        status, headers, body = ask(node, bucket, method=method, range="bytes=30000-")
+        status, headers, body = signed_read(node, bucket, method=method, range="bytes=30000-")
         assert (status, headers["content-range"]) == (416, f"bytes */{len(BODY)}")
         assert (b"InvalidRange" in body) == (method == "GET")
 
 
 def test_head_with_range_returns_206_and_content_range(node, bucket, etag):
-    status, headers, body = ask(node, bucket, method="HEAD", range="bytes=-10")
+    status, headers, body = signed_read(node, bucket, method="HEAD", range="bytes=-10")
     assert (status, headers["content-length"], body) == (206, "10", b"")
     assert headers["content-range"] == f"bytes {len(BODY) - 10}-{len(BODY) - 1}/{len(BODY)}"
 
 
 def test_empty_object_refuses_offset_range_but_serves_suffix_range(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
-    assert ask(node, bucket, range="bytes=0-")[:2][0] == 416
-    status, headers, body = ask(node, bucket, range="bytes=-5")
+    assert signed_read(node, bucket, range="bytes=0-")[:2][0] == 416
+    status, headers, body = signed_read(node, bucket, range="bytes=-5")
     assert (status, headers["content-length"], body) == (200, "0", b"")
-    assert ask(node, bucket, query={"partNumber": "1"})[0] == 200
+    assert signed_read(node, bucket, query={"partNumber": "1"})[0] == 200
 
 
 @pytest.mark.parametrize(
     ("number", "status"), [("0", 400), ("x", 400), ("10001", 400), ("9" * 5000, 400), ("2", 416)]
 )
 def test_get_with_invalid_part_number_is_refused(node, bucket, etag, number, status):
-    assert ask(node, bucket, query={"partNumber": number})[0] == status
+    assert signed_read(node, bucket, query={"partNumber": number})[0] == status
 
 
 def test_get_of_empty_part_returns_empty_body(node, s3, bucket):
@@ -107,13 +107,13 @@ def test_get_of_empty_part_returns_empty_body(node, s3, bucket):
         part = s3.upload_part(**named, UploadId=upload, PartNumber=number, Body=body)
         parts.append({"PartNumber": number, "ETag": part["ETag"]})
     s3.complete_multipart_upload(**named, UploadId=upload, MultipartUpload={"Parts": parts})
-    status, headers, body = ask(node, bucket, query={"partNumber": "2"})
+    status, headers, body = signed_read(node, bucket, query={"partNumber": "2"})
     assert (status, headers["x-amz-mp-parts-count"], body) == (200, "2", b"")
 
 
 def test_not_modified_response_includes_cache_headers(node, bucket, etag):
-    _, whole, _ = ask(node, bucket)
-    status, headers, body = ask(node, bucket, if_none_match=etag, range="bytes=90000-")
+    _, whole, _ = signed_read(node, bucket)
+    status, headers, body = signed_read(node, bucket, if_none_match=etag, range="bytes=90000-")
     assert (status, body) == (304, b"")
     for name in ("etag", "last-modified", "cache-control"):
         assert headers[name] == whole[name]
@@ -122,7 +122,7 @@ def test_not_modified_response_includes_cache_headers(node, bucket, etag):
 
 
 def test_precondition_failure_names_failed_condition(node, bucket, etag):
-    status, _, body = ask(node, bucket, if_unmodified_since="Mon Jan 12 03:04:05 2015")
+    status, _, body = signed_read(node, bucket, if_unmodified_since="Mon Jan 12 03:04:05 2015")
     assert status == 412
     assert b"<Condition>If-Unmodified-Since</Condition>" in body
 
@@ -132,7 +132,7 @@ def test_precondition_failure_names_failed_condition(node, bucket, etag):
 )
 @pytest.mark.parametrize("value", ["Fri, 02 Jan 99999999999999 03:04:05 GMT", '\xff,"', "="])
 def test_malformed_range_and_conditional_headers_are_ignored(node, bucket, etag, name, value):
-    assert ask(node, bucket, **{name: value})[0] == 200
+    assert signed_read(node, bucket, **{name: value})[0] == 200
 
 
 def test_last_modified_is_consistent_across_operations(s3, bucket):
@@ -183,10 +183,10 @@ def test_numeric_listing_parameters_are_validated(node, s3, bucket, name):
         query |= {"list-type": "2"} if "list-type" in query else {}
         key = "k" if "uploadId" in query else ""
         for wrong in ("-1", "x", "1.5", "²", "2147483648", "9" * 5000):
-            status, _, body = ask(node, bucket, key=key, query=query | {name: wrong})
+            status, _, body = signed_read(node, bucket, key=key, query=query | {name: wrong})
             assert (status, b"InvalidArgument" in body) == (400, True)
         for right in ("0", "1", "2147483647", ""):
-            status, _, body = ask(node, bucket, key=key, query=query | {name: right})
+            status, _, body = signed_read(node, bucket, key=key, query=query | {name: right})
             # An empty page that has more behind it would be asked for again and again.
             assert (status, b"<IsTruncated>false<" in body) == (200, True)
     s3.abort_multipart_upload(**named, UploadId=upload)
@@ -209,4 +209,4 @@ def test_list_buckets_filters_by_region(s3, bucket):
 def test_get_attributes_refuses_invalid_max_parts(node, bucket, etag):
     for wrong in ("-1", "x", "9" * 5000):
         headers = {"x-amz-object-attributes": "ObjectParts", "x-amz-max-parts": wrong}
-        assert ask(node, bucket, query={"attributes": ""}, **headers)[0] == 400
+        assert signed_read(node, bucket, query={"attributes": ""}, **headers)[0] == 400

@@ -10,8 +10,8 @@ from rs3gw.common.logs import access_log
 from tests.servers import wait_until
 
 
-def line_of(node, request_id):
-    """Return the line of a request, which is written when its answer is sent."""
+def log_line(node, request_id):
+    """Return the line of a request, which is written when its response is sent."""
 
     def find():
         text = (node.directory / "web.log").read_text()
@@ -24,7 +24,7 @@ def line_of(node, request_id):
 
 def test_write_is_logged_with_request_id_and_change_id(node, s3, bucket):
     answer = s3.put_object(Bucket=bucket, Key="a b\n", Body=b"12345")["ResponseMetadata"]
-    line = line_of(node, answer["RequestId"])
+    line = log_line(node, answer["RequestId"])
     dot = answer["HTTPHeaders"]["x-rs3gw-after"].replace(":", ".")
     for wanted in ("PutObject", f"bucket={bucket}", r'key="a b\n"', "status=200", f"dots={dot}"):
         assert wanted in line
@@ -34,14 +34,14 @@ def test_write_is_logged_with_request_id_and_change_id(node, s3, bucket):
 def test_refused_write_is_logged_with_error_code(node, s3, bucket):
     with pytest.raises(ClientError) as refused:
         s3.put_object(Bucket=f"{bucket}-not-there", Key="a", Body=b"")
-    line = line_of(node, refused.value.response["ResponseMetadata"]["RequestId"])
+    line = log_line(node, refused.value.response["ResponseMetadata"]["RequestId"])
     assert "status=404" in line and "error=NoSuchBucket" in line and "dots=" not in line
 
 
 def test_presigned_url_signature_is_not_logged(node, s3, bucket):
     url = s3.generate_presigned_url("put_object", Params={"Bucket": bucket, "Key": "a"})
     answer = requests.put(url, data=b"1", timeout=10)
-    assert "access_key=RSTEST" in line_of(node, answer.headers["x-amz-request-id"])
+    assert "access_key=RSTEST" in log_line(node, answer.headers["x-amz-request-id"])
     signature = re.search(r"Signature=([^&]+)", url)[1]
     assert signature not in (node.directory / "web.log").read_text()
 

@@ -53,7 +53,7 @@ CLIENTS = {
 WITH_ID = frozenset({"Go 2", "JavaScript", "Rust"})
 
 
-def ask(node, method, path, body=b"", *, query=(), headers=()):
+def send_signed(node, method, path, body=b"", *, query=(), headers=()):
     return send(node, Signed(path, method, dict(headers), dict(query)).sign(), body)
 
 
@@ -71,17 +71,19 @@ ETAG = hashlib.md5(BODY).hexdigest()
 
 def upload(node, bucket, *, start=(), part=()):
     """Start an upload, send its only part, and return the query that names it."""
-    started = ask(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=start)
+    started = send_signed(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=start)
     assert started.status == 200, started.body
     query = {"uploadId": started.element("UploadId")}
-    sent = ask(node, "PUT", f"/{bucket}/k", BODY, query=query | {"partNumber": "1"}, headers=part)
+    sent = send_signed(
+        node, "PUT", f"/{bucket}/k", BODY, query=query | {"partNumber": "1"}, headers=part
+    )
     assert sent.status == 200, sent.body
     return query
 
 
 def complete(node, bucket, query, document=None, headers=()):
     document = document or completion(ETAG)
-    return ask(node, "POST", f"/{bucket}/k", document, query=query, headers=headers)
+    return send_signed(node, "POST", f"/{bucket}/k", document, query=query, headers=headers)
 
 
 @pytest.mark.parametrize("client", CLIENTS)
@@ -91,7 +93,7 @@ def test_typical_requests_of_each_sdk_are_served(node, s3, bucket, client):
     def call(operation, method, key, body=b"", *, query=(), headers=()):
         query = dict(query) | ({"x-id": operation} if client in WITH_ID else {})
         headers = always | dict(headers)
-        answer = ask(node, method, f"/{bucket}/{key}", body, query=query, headers=headers)
+        answer = send_signed(node, method, f"/{bucket}/{key}", body, query=query, headers=headers)
         assert answer.status in (200, 204), (operation, answer.body)
         return answer
 
@@ -234,14 +236,16 @@ def test_java_sdk_completion_with_checksum_type_and_size_is_accepted(node, bucke
 def test_multipart_copy_accepts_source_headers_sent_by_java_and_mc(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=BODY, ContentType="text/csv", Metadata={"by": "ann"})
     read = {"content-type": "text/csv", "x-amz-meta-by": "ann"}
-    started = ask(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=read)
+    started = send_signed(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=read)
     query = {"uploadId": started.element("UploadId")}
     source = {
         "x-amz-copy-source": f"{bucket}/a",
         "x-amz-copy-source-if-match": ETAG,
         "x-amz-copy-source-range": f"bytes=0-{len(BODY) - 1}",
     }
-    copied = ask(node, "PUT", f"/{bucket}/k", query=query | {"partNumber": "1"}, headers=source)
+    copied = send_signed(
+        node, "PUT", f"/{bucket}/k", query=query | {"partNumber": "1"}, headers=source
+    )
     assert complete(node, bucket, query, completion(copied.element("ETag"))).status == 200
     copy = s3.get_object(Bucket=bucket, Key="k")
     assert (copy["ContentType"], copy["Metadata"]) == ("text/csv", {"by": "ann"})
@@ -253,7 +257,7 @@ def test_condition_sent_only_at_initiation_is_enforced_at_completion(node, s3, b
     first, second = (upload(node, bucket, start=condition) for _ in range(2))
     assert complete(node, bucket, first).status == 200
     assert complete(node, bucket, second).code == "PreconditionFailed"
-    third = ask(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=condition)
+    third = send_signed(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=condition)
     assert third.code == "PreconditionFailed"
 
 
@@ -262,7 +266,9 @@ def test_condition_repeated_in_every_multipart_step_is_accepted(node, s3, bucket
     first, second = (upload(node, bucket, start=condition, part=condition) for _ in range(2))
     assert complete(node, bucket, first, headers=condition).status == 200
     assert complete(node, bucket, second, headers=condition).code == "PreconditionFailed"
-    assert ask(node, "DELETE", f"/{bucket}/k", query=second, headers=condition).status == 204
+    assert (
+        send_signed(node, "DELETE", f"/{bucket}/k", query=second, headers=condition).status == 204
+    )
     assert stored(s3, bucket) == BODY
 
 
@@ -274,7 +280,7 @@ def test_upload_part_accepts_content_range_header(node, s3, bucket):
 def test_copy_ignores_checksum_type_header(node, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=BODY)
     headers = {"x-amz-copy-source": f"{bucket}/a", "x-amz-checksum-type": "FULL_OBJECT"}
-    assert ask(node, "PUT", f"/{bucket}/k", headers=headers).status == 200
+    assert send_signed(node, "PUT", f"/{bucket}/k", headers=headers).status == 200
     assert stored(s3, bucket) == BODY
 
 
@@ -311,5 +317,5 @@ def test_presigned_put_accepts_custom_query_parameters(node, s3, bucket):
 )
 def test_versioning_options_of_minio_clients_are_accepted_when_off(node, bucket, more, status):
     document = f"<VersioningConfiguration><Status>Enabled</Status>{more}</VersioningConfiguration>"
-    answer = ask(node, "PUT", f"/{bucket}", document.encode(), query={"versioning": ""})
+    answer = send_signed(node, "PUT", f"/{bucket}", document.encode(), query={"versioning": ""})
     assert answer.status == status

@@ -218,7 +218,7 @@ def test_list_parts_with_max_parts_zero_is_not_truncated(s3, bucket):
 # --- documents -----------------------------------------------------------------------------------
 
 
-def with_one_more(document):
+def with_unknown_element(document):
     """Yield a document with an unknown element in each place that holds elements."""
     for end in re.finditer(rb"></", document):
         yield document[: end.start() + 1] + b"<Newest>1</Newest>" + document[end.start() + 1 :]
@@ -233,7 +233,7 @@ def test_unknown_xml_elements_are_refused(node, s3, bucket, sub_resource):
     path = {"legal-hold": f"/{target}/k", "retention": f"/{target}/k", "uploadId": f"/{target}/u"}
     method = "POST" if sub_resource in ("delete", "uploadId") else "PUT"
     query = {sub_resource: upload if sub_resource == "uploadId" else ""} if sub_resource else {}
-    changed = list(with_one_more(documents.BY_SUB_RESOURCE[sub_resource]))
+    changed = list(with_unknown_element(documents.BY_SUB_RESOURCE[sub_resource]))
     assert changed
     for document in changed:
         headers = {"content-md5": base64.b64encode(hashlib.md5(document).digest()).decode()}

@@ -50,11 +50,11 @@ def bob(alice):
     return users.create_user(user_id="bob", account_id="alice")
 
 
-def value_of(user_id):
+def register_value(user_id):
     return dict(registers.read("s3_user", user_id))
 
 
-def arrive(name, value, *, scope="s3_user", seq=1, later_ms=1):
+def receive_register(name, value, *, scope="s3_user", seq=1, later_ms=1):
     """Join a register as the write of another node."""
     stamp = Stamp(ELSEWHERE, seq, (clock.now_ms() + later_ms) << 16)
     registers.write(scope, name, value, stamp=stamp, author="there")
@@ -225,29 +225,29 @@ def test_user_has_at_most_ten_policies(bob):
 
 
 def test_replicated_user_change_is_applied(alice):
-    value = value_of("alice")
-    arrive("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
+    value = register_value("alice")
+    receive_register("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
 
     assert cache.user("alice").display_name == "Elsewhere"
     assert users.get_user("alice").policies == {"p": POLICY}
-    arrive("alice", None, seq=2, later_ms=2)
+    receive_register("alice", None, seq=2, later_ms=2)
     assert cache.user("alice") is None
 
 
 def test_concurrent_update_does_not_reenable_disabled_user(alice):
-    before = value_of("alice")
+    before = register_value("alice")
     users.update_user(alice, is_enabled=False)
-    arrive("alice", {**before, "display_name": "Elsewhere"}, later_ms=60_000)
+    receive_register("alice", {**before, "display_name": "Elsewhere"}, later_ms=60_000)
 
     assert not cache.user("alice").is_enabled
-    known = value_of("alice")
-    arrive("alice", {**known, "is_enabled": True}, seq=2, later_ms=61_000)
+    known = register_value("alice")
+    receive_register("alice", {**known, "is_enabled": True}, seq=2, later_ms=61_000)
     assert cache.user("alice").is_enabled
 
 
 def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
-    value = {**value_of("alice"), "account_id": "carol", "created_at_ms": 1}
-    arrive("carol", value)
+    value = {**register_value("alice"), "account_id": "carol", "created_at_ms": 1}
+    receive_register("carol", value)
 
     assert S3User.objects.filter(email="alice@example.com").count() == 2
     assert cache.find_by_email("alice@example.com") == "carol"
@@ -257,7 +257,7 @@ def test_access_key_from_older_release_creates_owner_account(alice):
     access_keys.create_access_key(owner="alice", access_key_id="OLDKEY")
     value = dict(registers.read("access_key", "OLDKEY"))
     del value["account"]
-    arrive("OLDER", {**value, "owner": "free text"}, scope="access_key")
+    receive_register("OLDER", {**value, "owner": "free text"}, scope="access_key")
 
     assert cache.user("free text").is_account()
     assert cache.user("free text").is_enabled
@@ -269,7 +269,7 @@ def test_access_key_of_unknown_user_creates_no_account(bob):
     S3User.objects.filter(user_id="bob").delete()
     Register.objects.filter(scope="s3_user", name="bob").delete()
     forget()
-    arrive("BOBSKEY", value, scope="access_key")
+    receive_register("BOBSKEY", value, scope="access_key")
 
     assert AccessKey.objects.get(access_key_id="BOBSKEY").owner == "bob"
     assert cache.user("bob") is None
@@ -280,7 +280,7 @@ def test_replicated_access_key_does_not_restore_deleted_account(alice):
     value = dict(registers.read("access_key", key.access_key_id))
     access_keys.delete_access_key(key)
     users.delete_user(alice)
-    arrive("CONCURRENT", value, scope="access_key")
+    receive_register("CONCURRENT", value, scope="access_key")
 
     assert cache.user("alice") is None
 

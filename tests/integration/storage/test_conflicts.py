@@ -62,13 +62,13 @@ def entry_of(bucket, actor, seq, ms, *, follows=(), **values):
     )
 
 
-def arrive(*entries):
+def merge_entries(*entries):
     for entry in entries:
         commit.run(lambda entry=entry: versions.merge_entry(entry, inline=None))
 
 
 def history(bucket, rng):
-    """Return writes of three nodes, each after what its writer had heard of."""
+    """Return writes of three nodes, each after the writes that its node had received."""
     writes = []
     known = {1: [], 2: [], 3: []}
     for _ in range(rng.randint(3, 7)):
@@ -107,21 +107,21 @@ def records():
     )
 
 
-def shown():
+def latest_flags():
     return list(ObjectVersion.objects.order_by("actor", "seq").values_list("actor", "is_latest"))
 
 
-class Rolled(Exception):
-    """Ends a transaction that must leave nothing."""
+class Rollback(Exception):
+    """Raised to roll back a transaction."""
 
 
 def state_after(writes):
     try:
         with transaction.atomic():
-            arrive(*writes)
-            found = records(), shown()
-            raise Rolled
-    except Rolled:
+            merge_entries(*writes)
+            found = records(), latest_flags()
+            raise Rollback
+    except Rollback:
         return found
 
 
@@ -150,7 +150,7 @@ def test_bucket_strategy_selects_conflict_winner(bucket):
         bucket.refresh_from_db()
         for order in ([one, two], [two, one]):
             with transaction.atomic():
-                arrive(*order)
+                merge_entries(*order)
                 assert selectors.find_entry(bucket, "k").actor == winner, rule
                 assert selectors.find_version(bucket, "k", "null").actor == winner, rule
                 (entry,) = listing.list_versions(bucket=bucket).entries
@@ -163,12 +163,12 @@ def test_concurrent_versions_are_recorded_as_conflict(bucket):
     old = entry_of(bucket, 1, 1, 1, version_id="v0")
     early = entry_of(bucket, 1, 2, 2, version_id="v1", follows=[old])
     late = entry_of(bucket, 2, 1, 3, version_id="v2", follows=[old])
-    arrive(late, old, early)
+    merge_entries(late, old, early)
     assert selectors.find_entry(bucket, "k").version_id == "v1"
     record = ConflictRecord.objects.get()
     assert [value.actor for value in record.values.all()] == [1, 2]
     purge = entry_of(bucket, 3, 1, 9, version_id="v0", is_tombstone=True)
-    arrive(replace(purge, context=key_context([versions.sibling_of(old)])))
+    merge_entries(replace(purge, context=key_context([versions.sibling_of(old)])))
     assert ConflictRecord.objects.get().is_standing
 
 
@@ -177,7 +177,9 @@ def test_merge_strategy_combines_metadata_and_tags(bucket):
     bucket.refresh_from_db()
     labels = ObjectHeaders(metadata={"a": "1", "b": "1"}, tags={"x": "1"})
     others = ObjectHeaders(metadata={"b": "2"}, tags={"y": "2"})
-    arrive(entry_of(bucket, 1, 1, 1, headers=labels), entry_of(bucket, 2, 1, 2, headers=others))
+    merge_entries(
+        entry_of(bucket, 1, 1, 1, headers=labels), entry_of(bucket, 2, 1, 2, headers=others)
+    )
     found = selectors.find_entry(bucket, "k")
     assert found.actor == 2
     assert found.headers.metadata == {"a": "1", "b": "2"}
@@ -191,7 +193,7 @@ def test_merge_strategy_combines_metadata_and_tags(bucket):
 def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, settings):
     settings.RS3GW_INLINE_BODY_MAX_BYTES = 0
     mine = put("k", b"mine")
-    arrive(entry_of(bucket, 7, 1, 1))
+    merge_entries(entry_of(bucket, 7, 1, 1))
     later = put("k", b"later")
     assert {stamp.actor for stamp in later.settles.writes} == {mine.actor, 7}
     record = ConflictRecord.objects.get()
@@ -212,7 +214,7 @@ def test_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
     monkeypatch.setattr(versions, "BATCH_ROWS", 2)
     for number in range(5):
         pair = entry_of(bucket, 1, number + 1, 1), entry_of(bucket, 2, number + 1, 2)
-        arrive(*(replace(entry, key=f"k{number}") for entry in pair))
+        merge_entries(*(replace(entry, key=f"k{number}") for entry in pair))
     Bucket.objects.update(resolution=FIRST)
     assert versions.apply_strategies() == 5
     bucket.refresh_from_db()
@@ -225,26 +227,26 @@ def test_value_arriving_after_resolution_is_kept(bucket):
     pair = entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2)
     decision = entry_of(bucket, 3, 1, 9, follows=pair)
     decision = replace(decision, settles=replace(decision.settles, by="anna"))
-    arrive(pair[0], decision)
+    merge_entries(pair[0], decision)
     record = ConflictRecord.objects.get()
     assert (record.state, record.settled_by) == (ConflictState.RESOLVED, "anna")
     assert [value.entry is not None for value in record.values.all()] == [True, False]
-    arrive(pair[1])
+    merge_entries(pair[1])
     kept = [conflicts.read_entry(value).sha256 for value in record.values.all()]
     assert kept == [entry.sha256 for entry in pair]
     assert all(garbage_collector.is_referenced(sha256) for sha256 in kept)
 
 
 def test_conflicts_are_counted_once(bucket):
-    arrive(entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2), entry_of(bucket, 3, 1, 3))
+    merge_entries(entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2), entry_of(bucket, 3, 1, 3))
     count = ConflictCount.objects.get()
     assert (count.strategy, count.detected, count.resolved) == ("last_write_wins", 1, 1)
     Bucket.objects.update(resolution=MERGE)
     pair = entry_of(bucket, 4, 1, 1), entry_of(bucket, 5, 1, 2)
-    arrive(*(replace(entry, key="other") for entry in pair))
+    merge_entries(*(replace(entry, key="other") for entry in pair))
     count = ConflictCount.objects.get(strategy="vector_clock_merge")
     assert (count.detected, count.resolved) == (1, 0)
-    arrive(replace(entry_of(bucket, 4, 2, 9, follows=pair), key="other"))
+    merge_entries(replace(entry_of(bucket, 4, 2, 9, follows=pair), key="other"))
     count.refresh_from_db()
     assert (count.detected, count.resolved) == (1, 1)
 
@@ -252,7 +254,7 @@ def test_conflicts_are_counted_once(bucket):
 def test_missing_resolver_falls_back_to_last_write_and_reports_error(bucket):
     rule = '{"strategy":"custom","resolver":"shop.cheapest","version":"3"}'
     Bucket.objects.update(resolution=rule)
-    arrive(entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2))
+    merge_entries(entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2))
     record = ConflictRecord.objects.get()
     assert (record.state, record.winner_actor) == (ConflictState.OPEN, 2)
     assert "RS3GW_CONFLICT_RESOLVERS" in record.error
@@ -275,7 +277,7 @@ def test_custom_resolver_selects_winner(bucket, settings):
     assert strategy.version == "1"
     Bucket.objects.update(resolution=strategy.to_text())
     cheap = ObjectHeaders(metadata={"price": "1"})
-    arrive(entry_of(bucket, 1, 1, 1, headers=cheap), entry_of(bucket, 2, 1, 2))
+    merge_entries(entry_of(bucket, 1, 1, 1, headers=cheap), entry_of(bucket, 2, 1, 2))
     assert selectors.find_entry(bucket, "k").actor == 1
     with pytest.raises(resolution.UnknownResolver, match="more than 50000 steps"):
         resolution.checked(make_strategy("custom", f"{__name__}.endless"))

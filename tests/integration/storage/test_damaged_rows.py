@@ -85,8 +85,8 @@ def write(bucket, key, headers=HEADERS, **fields):
     return commit.run(change)
 
 
-def rot(column, row_id):
-    """Change one value of a row behind the back of whoever knows of sums."""
+def corrupt_column(column, row_id):
+    """Change one value of a row without updating its checksums."""
     if column == "bucket_id":
         value = str(other_bucket().pk)
     elif column in NUMBERS:
@@ -112,7 +112,7 @@ def other_bucket():
 
 
 def readers(bucket, key):
-    """Return what clients may do that tells of an object."""
+    """Return the client operations that read an object."""
     where = {"bucket": bucket, "prefix": "", "delimiter": "", "start_after": "", "max_keys": 10}
     return {
         "get": lambda: selectors.find_version(bucket, key),
@@ -127,7 +127,7 @@ def readers(bucket, key):
 def test_corrupt_column_is_never_returned(bucket, entry, column):
     sound = {name: read() for name, read in readers(bucket, "k").items()}
     assert all(sound.values())
-    rot(column, entry.row_id)
+    corrupt_column(column, entry.row_id)
     refused = 0
     for place, key in [(bucket, "k"), (other_bucket(), "k"), (bucket, "?")]:
         for name, read in readers(place, key).items():
@@ -145,7 +145,7 @@ def test_corrupt_column_is_never_returned(bucket, entry, column):
 
 @pytest.mark.parametrize("column", ["version_id", "actor", "seq", "hlc", "context", "state"])
 def test_write_over_corrupt_row_raises(bucket, entry, column):
-    rot(column, entry.row_id)
+    corrupt_column(column, entry.row_id)
     with pytest.raises(EntryDamaged):
         write(bucket, "k")
 
@@ -153,7 +153,7 @@ def test_write_over_corrupt_row_raises(bucket, entry, column):
 def test_write_repairs_wrong_is_latest_flag(bucket):
     first = write(bucket, "k", version_id="v1")
     second = write(bucket, "k", version_id="v2")
-    rot("is_latest", first.row_id)
+    corrupt_column("is_latest", first.row_id)
     third = write(bucket, "k", version_id="v3")
     marks = dict(ObjectVersion.objects.values_list("pk", "is_latest"))
     assert marks == {first.row_id: False, second.row_id: False, third.row_id: True}
@@ -162,7 +162,7 @@ def test_write_repairs_wrong_is_latest_flag(bucket):
 
 def test_index_scan_skips_corrupt_rows(bucket, entry):
     other = write(bucket, "k2")
-    rot("etag", entry.row_id)
+    corrupt_column("etag", entry.row_id)
     found = rows.intact_entries(rows.read_rows([entry.row_id, other.row_id]))
     assert [entry.key for entry in found] == ["k2"]
 
@@ -201,7 +201,7 @@ def test_rows_without_checksums_are_served_and_backfilled(bucket, entry):
     assert row_sums.check_next_rows(entry.row_id) == (0, [])
     (row,) = rows.read_rows([entry.row_id])
     assert of_row(row) == row[24:]
-    rot("etag", entry.row_id)
+    corrupt_column("etag", entry.row_id)
     assert row_sums.check_next_rows(0) == (entry.row_id, [entry.row_id])
 
 

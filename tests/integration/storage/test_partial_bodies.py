@@ -13,7 +13,7 @@ SHA256 = hashlib.sha256(BODY).hexdigest()
 HALF = len(BODY) // 2
 
 
-def broken_off(chunk):
+def interrupted_stream(chunk):
     yield chunk
     raise ConnectionResetError
 
@@ -21,7 +21,7 @@ def broken_off(chunk):
 @pytest.fixture
 def half():
     with pytest.raises(ConnectionResetError):
-        blobs.receive_rest(SHA256, 0, broken_off(BODY[:HALF]))
+        blobs.receive_rest(SHA256, 0, interrupted_stream(BODY[:HALF]))
 
 
 @pytest.mark.usefixtures("db", "half")

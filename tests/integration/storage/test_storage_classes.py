@@ -117,7 +117,7 @@ def heal():
         worker.heal_round()
 
 
-def there(tier):
+def remote_keys(tier):
     return [f"{tier.folder}{copy}" for copy in classes.open_store(tier).page()[0]]
 
 
@@ -132,7 +132,7 @@ def test_shared_body_stays_until_all_its_objects_have_moved(tier):
     run(2)
     heal()
     assert not blobs.has_file(name)
-    assert (len(there(tier)), read("old/b")) == (1, DATA)
+    assert (len(remote_keys(tier)), read("old/b")) == (1, DATA)
 
 
 def test_transition_sends_bucket_notification():
@@ -157,7 +157,7 @@ def test_copy_made_during_move_survives_source_deletion(tier):
     assert read("new") == DATA
     heal()
     run(2)
-    assert (there(tier), read("new")) == ([], DATA)
+    assert (remote_keys(tier), read("new")) == ([], DATA)
 
 
 def test_move_job_resumes_from_checkpoint(tier):
@@ -185,7 +185,7 @@ def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch)
 
     monkeypatch.setattr(moved_versions, "write", overtaken)
     run(3)
-    assert (written, len(there(tier)), read("old/a")) == ([False], 2, DATA)
+    assert (written, len(remote_keys(tier)), read("old/a")) == ([False], 2, DATA)
 
 
 @pytest.mark.parametrize("brings_back", [True, False])
@@ -195,13 +195,13 @@ def test_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brin
         killed.setattr(moved_versions, "write", lambda *_: False)
         run(3)
     assert blobs.has_file(name)
-    assert there(tier)
+    assert remote_keys(tier)
     if brings_back:
         classes.change(tier, brings_back=True, author="")
     else:
         client_of_views().delete_bucket_lifecycle(Bucket="photos")
     run(3)
-    assert (there(tier), read("old/a")) == ([], DATA)
+    assert (remote_keys(tier), read("old/a")) == ([], DATA)
 
 
 @pytest.mark.parametrize("is_missing", [True, False])
@@ -215,7 +215,7 @@ def test_last_intact_copy_of_duplicate_objects_survives_delete(tier, minio, is_m
         minio.s3.delete_object(**named)
     delete("old/a")
     run(2)
-    assert (read("old/b"), there(tier)) == (DATA, [named["Key"]])
+    assert (read("old/b"), remote_keys(tier)) == (DATA, [named["Key"]])
 
 
 def withdraw(entry):
@@ -239,7 +239,7 @@ def test_resent_replica_survives_deletion_of_duplicate_object(tier):
     run()
     delete("old/a")
     run(2)
-    assert (read("old/b"), len(there(tier))) == (DATA, 1)
+    assert (read("old/b"), len(remote_keys(tier))) == (DATA, 1)
 
 
 def test_resent_replica_is_not_assigned_to_removed_class(tier):
@@ -261,7 +261,7 @@ def test_reimported_version_can_be_moved_back(tier):
     run()
     heal()
     run(2)
-    assert (there(tier), read("old/a")) == ([], DATA)
+    assert (remote_keys(tier), read("old/a")) == ([], DATA)
 
 
 def test_copy_survives_the_delete_of_its_source_during_the_request(tier):
@@ -272,7 +272,7 @@ def test_copy_survives_the_delete_of_its_source_during_the_request(tier):
     run()
     object_writes.copy_object(bucket=photos(), key="new", source=source, headers=source.headers)
     run()
-    assert (there(tier), read("new")) == ([], DATA)
+    assert (remote_keys(tier), read("new")) == ([], DATA)
 
 
 def test_objects_stay_in_their_class_while_its_endpoint_is_paused(tier, minio, settings):
@@ -285,10 +285,10 @@ def test_objects_stay_in_their_class_while_its_endpoint_is_paused(tier, minio, s
     s3 = client_of_views()
     s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration=rules)
     run()
-    assert (len(there(tier)), len(there(last))) == (0, 1)
+    assert (len(remote_keys(tier)), len(remote_keys(last))) == (0, 1)
     ReplicationRegion.objects.filter(name="further").update(is_enabled=False)
     run()
-    assert (there(tier), read("old/a")) == ([], DATA)
+    assert (remote_keys(tier), read("old/a")) == ([], DATA)
 
 
 def test_object_transitions_only_to_colder_class(tier):
@@ -298,7 +298,7 @@ def test_object_transitions_only_to_colder_class(tier):
     run(2)
     warmer = move_to("STANDARD_IA")
     run()
-    assert [len(there(one)) for one in (tier, colder, warmer)] == [0, 1, 0]
+    assert [len(remote_keys(one)) for one in (tier, colder, warmer)] == [0, 1, 0]
     assert read("old/a") == DATA
 
 
@@ -306,7 +306,7 @@ def test_damaged_file_is_not_moved(tier):
     blobs.file_path(put("old/a").sha256).write_bytes(bytes(len(DATA)))
     put("old/b", DATA[1:])
     run()
-    assert len(there(tier)) == 1
+    assert len(remote_keys(tier)) == 1
     assert "photos/old/a" in classes.cost(tier).problems[0]
     assert ("class_fails", "COLD") in measuring.take()
 
@@ -315,7 +315,7 @@ def test_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
     name = put("old/a").sha256
     run()
     size = classes.cost(tier).stored_bytes
-    minio.s3.put_object(Bucket="cold", Key=there(tier)[0], Body=bytes(size))
+    minio.s3.put_object(Bucket="cold", Key=remote_keys(tier)[0], Body=bytes(size))
     with pytest.raises(BodyLost):
         read("old/a")
     assert HealingItem.objects.get().sha256 == name
@@ -328,7 +328,7 @@ def test_scrub_finds_a_missing_copy(tier, minio):
     put("old/a")
     put("old/b", DATA[1:])
     run()
-    minio.s3.delete_object(Bucket="cold", Key=there(tier)[0])
+    minio.s3.delete_object(Bucket="cold", Key=remote_keys(tier)[0])
     scrub = worker.start_scrub("test")
     turns.work_on(scrub, 600)
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
@@ -347,10 +347,10 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     assert blobs.file_path(name).read_bytes() == DATA
     delete("old/a")
     run(2)
-    assert (len(there(tier)), classes.cost(tier).problems) == (2, [job.RESTORED])
+    assert (len(remote_keys(tier)), classes.cost(tier).problems) == (2, [job.RESTORED])
     classes.confirm_restore(tier)
     run(2)
-    assert [name in key for key in there(tier)] == [False]
+    assert [name in key for key in remote_keys(tier)] == [False]
 
 
 def test_class_and_endpoint_cannot_be_removed_while_they_hold_objects(tier, minio):
@@ -413,8 +413,8 @@ def far_client(tier):
     return buckets.connect(ReplicationRegion.objects.get(name="far"), "cold").client
 
 
-def classes_there(minio, tier):
-    heads = [minio.s3.head_object(Bucket="cold", Key=key) for key in there(tier)]
+def remote_classes(minio, tier):
+    heads = [minio.s3.head_object(Bucket="cold", Key=key) for key in remote_keys(tier)]
     return sorted(head.get("StorageClass", "STANDARD") for head in heads)
 
 
@@ -429,7 +429,7 @@ def test_endpoint_class_applies_to_later_single_and_multipart_uploads(tier, mini
     put("old/large", large)
     run()
 
-    assert classes_there(minio, tier) == [REDUCED, REDUCED, "STANDARD"]
+    assert remote_classes(minio, tier) == [REDUCED, REDUCED, "STANDARD"]
     assert (read("old/small"), read("old/large")) == (DATA[::-1], large)
 
 
@@ -488,7 +488,7 @@ def test_endpoint_that_ignores_the_class_is_refused(tier, far_client, monkeypatc
     with pytest.raises(ControlError, match="stored a test object as STANDARD"):
         classes.change(tier, endpoint_class="COLDLINE", author="")
 
-    assert there(tier) == []
+    assert remote_keys(tier) == []
 
 
 def test_class_that_the_endpoint_archives_is_refused(tier, far_client, monkeypatch):
@@ -500,7 +500,7 @@ def test_class_that_the_endpoint_archives_is_refused(tier, far_client, monkeypat
     with pytest.raises(ControlError, match="only after a restore"):
         classes.change(tier, endpoint_class=REDUCED, author="")
 
-    assert there(tier) == []
+    assert remote_keys(tier) == []
 
 
 def test_intelligent_tiering_with_an_archive_tier_is_refused(tier, far_client, monkeypatch):

@@ -16,7 +16,7 @@ def measure():
 
 @pytest.fixture
 def counted(put, bucket):
-    """A bucket with one object whose count holds."""
+    """A bucket with one object whose usage is up to date."""
     put("a")
     while measure():
         pass

@@ -38,7 +38,7 @@ from rs3gw.s3 import tasks as s3_tasks
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
-from tests.integration.s3.signing import Answer, Signed
+from tests.integration.s3.signing import RawResponse, Signed
 
 US, EU = "us-east-1", "eu-west-1"
 OTHER = {US: EU, EU: US}
@@ -149,7 +149,7 @@ class Site:
             headers = signed.sign().headers
         with self.entered():
             response = endpoint(_request(method, f"{path}?{urlencode(query)}", headers, data))
-            return Answer(response.status_code, response.headers, _content(response))
+            return RawResponse(response.status_code, response.headers, _content(response))
 
     def api(self, method, path, value=None):
         """Call the REST API as the admin; it must succeed."""

@@ -82,7 +82,7 @@ def test_disabled_rule_never_acts(rules, history):
     assert decide(rules, history) == decide(enabled, history)
 
 
-def longer(rule, days):
+def delayed_rule(rule, days):
     """Return a rule that waits some days more with everything."""
     expiration, noncurrent = rule.expiration, rule.noncurrent_expiration
     if expiration is not None and expiration.days is not None:
@@ -101,7 +101,7 @@ def targets(found):
 
 @given(RULES, histories(), st.integers(0, 5))
 def test_adding_days_never_expires_anything_earlier(rules, history, days):
-    patient = [longer(rule, days) for rule in rules]
+    patient = [delayed_rule(rule, days) for rule in rules]
     assert targets(decide(patient, history)) <= targets(decide(rules, history))
     now, day_seconds = history[1:]
     upload = {"now": now, "day_seconds": day_seconds}

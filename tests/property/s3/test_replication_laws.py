@@ -85,11 +85,11 @@ NATIVE = st.builds(
     storage_class=st.sampled_from(["", "GLACIER"]),
     rpo_seconds=st.integers(0, 999),
     compression=st.booleans(),
-).map(lambda rule: leading_on(rule))
+).map(lambda rule: with_region_bucket(rule))
 OPTIONS = sorted({*OPTION_NAMES, "region"} - {"destination_bucket"})
 
 
-def leading_on(rule):
+def with_region_bucket(rule):
     """Return a rule that leads to the right bucket of its region."""
     return replace(rule, destination_bucket=REGIONS[rule.region])
 
@@ -126,6 +126,6 @@ def test_manually_edited_rule_survives_get_then_put(documents, other, names):
     """Catches stale stored elements that hide a change to the rule."""
     plan = put(documents)
     change = {name: getattr(other, name) for name in names}
-    changed = [leading_on(replace(rule, **change)) for rule in plan.saves]
+    changed = [with_region_bucket(replace(rule, **change)) for rule in plan.saves]
     again = put(read(documents_of(changed, plan.documents)), changed, plan.documents)
     assert (again.saves, again.removes) == ((), ())

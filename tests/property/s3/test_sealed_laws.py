@@ -21,7 +21,7 @@ def stored_of(size_bytes):
     return plain, b"".join(encrypted_bodies.seal([plain[:10], b"", plain[10:]], KEY, SALT))
 
 
-def opened(stored, start, length, size_bytes, key=KEY):
+def decrypt_range(stored, start, length, size_bytes, key=KEY):
     span = encrypted_bodies.frame_span(start, length, size_bytes)
     salt = encrypted_bodies.salt_of(stored[: encrypted_bodies.HEAD_BYTES])
     pieces = stored[span.offset : span.offset + span.length]
@@ -45,7 +45,7 @@ def test_every_range_decrypts_to_original_bytes(size_bytes, data):
     plain, stored = stored_of(size_bytes)
     start = data.draw(st.integers(0, size_bytes - 1))
     length = data.draw(st.integers(1, size_bytes - start))
-    assert opened(stored, start, length, size_bytes) == plain[start : start + length]
+    assert decrypt_range(stored, start, length, size_bytes) == plain[start : start + length]
 
 
 @settings(deadline=None)
@@ -56,7 +56,7 @@ def test_flipped_bit_is_detected(size_bytes, data):
     broken = bytearray(stored)
     broken[place] ^= 1 << data.draw(st.integers(0, 7))
     with pytest.raises(encrypted_bodies.SealedBodyBroken):
-        opened(bytes(broken), 0, size_bytes, size_bytes)
+        decrypt_range(bytes(broken), 0, size_bytes, size_bytes)
 
 
 @pytest.mark.parametrize("what", ["swapped", "dropped", "cut off", "longer", "another key"])
@@ -73,7 +73,7 @@ def test_reordered_missing_or_extra_frames_are_detected(what):
         "another key": (stored, size_bytes, OTHER),
     }[what]
     with pytest.raises(encrypted_bodies.SealedBodyBroken):
-        opened(changed, 0, claimed, claimed, key)
+        decrypt_range(changed, 0, claimed, claimed, key)
 
 
 @settings(deadline=None)
@@ -86,7 +86,7 @@ def test_truncated_body_is_detected(size_bytes, data):
     edges = range(span.offset, span.offset + span.length, STORED)
     places = st.sampled_from(edges) | st.integers(span.offset, span.offset + span.length - 1)
     with pytest.raises(encrypted_bodies.SealedBodyBroken):
-        opened(stored[: data.draw(places)], start, length, size_bytes)
+        decrypt_range(stored[: data.draw(places)], start, length, size_bytes)
 
 
 def test_at_most_two_frames_are_buffered():

@@ -111,7 +111,7 @@ def rule(*origins, methods=("GET",), **more):
     return CorsRule(origins=origins, methods=methods, **more)
 
 
-def ask(rules, origin, method="GET", headers=()):
+def match_cors(rules, origin, method="GET", headers=()):
     return cors_rules.match(rules, origin=origin, method=method, request_headers=headers)
 
 
@@ -135,28 +135,28 @@ def ask(rules, origin, method="GET", headers=()):
     ],
 )
 def test_origin_pattern_supports_one_wildcard(pattern, origin, is_allowed):
-    answer = ask([rule(pattern)], origin)
+    answer = match_cors([rule(pattern)], origin)
     assert (answer is not None) == is_allowed
     if answer is not None:
         assert answer["Access-Control-Allow-Origin"] == origin
 
 
 def test_allow_origin_is_wildcard_only_for_bare_wildcard_rule():
-    everyone = ask([rule("*")], "https://a.example")
+    everyone = match_cors([rule("*")], "https://a.example")
     assert everyone["Access-Control-Allow-Origin"] == "*"
     assert "Access-Control-Allow-Credentials" not in everyone
-    named = ask([rule("https://*")], "https://a.example")
+    named = match_cors([rule("https://*")], "https://a.example")
     assert named["Access-Control-Allow-Origin"] == "https://a.example"
     assert named["Access-Control-Allow-Credentials"] == "true"
 
 
 def test_every_requested_header_must_be_allowed():
     rules = [rule("*", headers=("x-AMZ-*", "Content-Type"))]
-    answer = ask(rules, "o", headers=("X-Amz-Date", " content-TYPE"))
+    answer = match_cors(rules, "o", headers=("X-Amz-Date", " content-TYPE"))
     assert answer["Access-Control-Allow-Headers"] == "x-amz-date, content-type"
-    assert ask(rules, "o", headers=("x-amz-date", "x-other")) is None
-    assert ask([rule("*")], "o", headers=("x-other",)) is None
-    assert ask([rule("*", headers=("*",))], "o", headers=("x-other",)) is not None
+    assert match_cors(rules, "o", headers=("x-amz-date", "x-other")) is None
+    assert match_cors([rule("*")], "o", headers=("x-other",)) is None
+    assert match_cors([rule("*", headers=("*",))], "o", headers=("x-other",)) is not None
 
 
 def test_first_fully_matching_cors_rule_applies():
@@ -166,12 +166,12 @@ def test_first_fully_matching_cors_rule_applies():
         rule("a", max_age_seconds=3),
         rule("*", exposed=("ETag", "x-amz-id-2"), max_age_seconds=4),
     ]
-    assert ask(rules, "a")["Access-Control-Max-Age"] == "3"
-    assert ask(rules, "c") == {
+    assert match_cors(rules, "a")["Access-Control-Max-Age"] == "3"
+    assert match_cors(rules, "c") == {
         "Access-Control-Allow-Origin": "*",
         "Access-Control-Allow-Methods": "GET",
         "Access-Control-Expose-Headers": "ETag, x-amz-id-2",
         "Access-Control-Max-Age": "4",
         "Vary": "Origin, Access-Control-Request-Headers, Access-Control-Request-Method",
     }
-    assert ask(rules, "a", "DELETE") is None
+    assert match_cors(rules, "a", "DELETE") is None

@@ -31,7 +31,7 @@ def refused(code, message=None):
     assert caught.value.code == code
 
 
-def begun(headers):
+def begin_encryption(headers):
     return encryption.begin(headers, Bucket(name="b", incarnation="0" * 32))
 
 
@@ -50,24 +50,24 @@ def begun(headers):
 )
 def test_incomplete_or_invalid_customer_key_is_refused(changed, message):
     with refused("InvalidArgument", message):
-        begun(customer(KEY, **changed))
+        begin_encryption(customer(KEY, **changed))
 
 
 def test_unsupported_customer_key_algorithm_is_refused():
     with refused("InvalidEncryptionAlgorithmError"):
-        begun(customer(KEY, algorithm="AES128"))
+        begin_encryption(customer(KEY, algorithm="AES128"))
 
 
 def test_sse_c_combined_with_sse_s3_is_refused():
     with refused("InvalidArgument", "incompatible"):
-        begun(customer(KEY) | {encryption.HEADER: "AES256"})
+        begin_encryption(customer(KEY) | {encryption.HEADER: "AES256"})
 
 
 @pytest.mark.parametrize("name", ["aws-kms-key-id", "context"])
 @pytest.mark.parametrize("how", [{}, {encryption.HEADER: "AES256"}], ids=["alone", "AES256"])
 def test_kms_headers_without_sse_kms_are_refused(name, how):
     with refused("InvalidArgument", "aws:kms"):
-        begun(how | {f"{encryption.HEADER}-{name}": "k"})
+        begin_encryption(how | {f"{encryption.HEADER}-{name}": "k"})
 
 
 @pytest.mark.parametrize("name", ["aws:kms", "aws:kms:dsse"])
@@ -75,21 +75,21 @@ def test_sse_kms_returns_not_implemented(name):
     key_id = {f"{encryption.HEADER}-aws-kms-key-id": "k"}
     for more in ({}, key_id):
         with refused("NotImplemented"):
-            begun({encryption.HEADER: name} | more)
+            begin_encryption({encryption.HEADER: name} | more)
 
 
 def test_sse_c_metadata_contains_no_key_material():
-    sealing = begun(customer(KEY))
+    sealing = begin_encryption(customer(KEY))
     kept = sealing.description
     assert set(kept) == {"alg", "key_md5", "hkdf"}
     secrets = {base64.b64encode(key).decode() for key in (KEY, sealing.data_key)}
     assert not secrets & set(kept.values())
     assert encryption.data_key(kept, customer(KEY)) == sealing.data_key
-    assert begun(customer(KEY)).data_key != sealing.data_key
+    assert begin_encryption(customer(KEY)).data_key != sealing.data_key
 
 
 def test_part_requires_customer_key_of_upload():
-    kept = begun(customer(KEY)).description
+    kept = begin_encryption(customer(KEY)).description
     assert encryption.part_key(kept, customer(KEY)) == encryption.data_key(kept, customer(KEY))
     with refused("InvalidRequest", "multipart upload initiate requested encryption"):
         encryption.part_key(kept, {})
@@ -103,7 +103,7 @@ def test_part_with_customer_key_is_refused_unless_upload_uses_sse_c(how, monkeyp
         texts = {}
 
     monkeypatch.setattr(encryption.bucket_settings, "of", lambda bucket: NoSettings)
-    sealing = begun(how)
+    sealing = begin_encryption(how)
     assert encryption.part_key(sealing.description, {}) == sealing.data_key
     with refused("InvalidRequest", "did not request encryption"):
         encryption.part_key(sealing.description, customer(KEY))

@@ -38,7 +38,7 @@ def old(version_id, seconds, **more):
     )
 
 
-def acts(rule, *versions, seconds=0.0, day_seconds=10, key="logs/a", **more):
+def due_actions(rule, *versions, seconds=0.0, day_seconds=10, key="logs/a", **more):
     now = WRITTEN + timedelta(seconds=seconds)
     found = decide_key([rule], key, versions, now=now, day_seconds=day_seconds, **more)
     return [(act.kind, act.version_id) for act in found]
@@ -48,8 +48,8 @@ EXPIRED = [(DeletionKind.EXPIRE_CURRENT, "v")]
 
 
 def test_object_expires_at_exact_age_with_shortened_day():
-    assert acts(EXPIRES, current(), seconds=29.9) == []
-    assert acts(EXPIRES, current(), seconds=30) == EXPIRED
+    assert due_actions(EXPIRES, current(), seconds=29.9) == []
+    assert due_actions(EXPIRES, current(), seconds=30) == EXPIRED
 
 
 def test_object_expires_at_next_midnight_with_real_day():
@@ -65,8 +65,8 @@ def test_expiration_date_applies_from_that_date_on():
     rule = LifecycleRule(
         rule_id="d", prefix="", expiration=Expiration(date=WRITTEN + timedelta(seconds=5))
     )
-    assert acts(rule, current(), seconds=4) == []
-    assert acts(rule, current(), seconds=5) == EXPIRED
+    assert due_actions(rule, current(), seconds=4) == []
+    assert due_actions(rule, current(), seconds=5) == EXPIRED
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_expiration_date_applies_from_that_date_on():
 )
 def test_filter_requires_all_predicates_to_match(chosen, facts, is_chosen):
     rule = LifecycleRule(rule_id="f", filter=chosen, expiration=Expiration(days=1))
-    assert acts(rule, current(**facts), seconds=100) == (EXPIRED if is_chosen else [])
+    assert due_actions(rule, current(**facts), seconds=100) == (EXPIRED if is_chosen else [])
     header = expiration_header(
         [rule], "logs/a", facts.get("tags", {}), facts.get("size_bytes", 0), WRITTEN
     )
@@ -100,11 +100,11 @@ def test_old_noncurrent_versions_expire_except_newest_ones():
     )
     versions = [current(), old("3", 5), old("2", 4), old("1", 1)]
     gone = [(DeletionKind.DELETE_NONCURRENT, "2"), (DeletionKind.DELETE_NONCURRENT, "1")]
-    assert acts(rule, *versions, seconds=13) == gone[1:]
-    assert acts(rule, *versions, seconds=100) == gone
+    assert due_actions(rule, *versions, seconds=13) == gone[1:]
+    assert due_actions(rule, *versions, seconds=100) == gone
     # The same key in two parts.
-    assert acts(rule, *versions[:2], seconds=100, is_whole=False) == []
-    rest = acts(rule, *versions[2:], seconds=100, newer_noncurrent=1, is_whole=False)
+    assert due_actions(rule, *versions[:2], seconds=100, is_whole=False) == []
+    rest = due_actions(rule, *versions[2:], seconds=100, newer_noncurrent=1, is_whole=False)
     assert rest == gone
 
 
@@ -116,17 +116,17 @@ GONE = [(DeletionKind.DELETE_MARKER, "v")]
 
 def test_delete_marker_is_removed_when_no_versions_remain():
     marker = current(is_delete_marker=True)
-    assert acts(MARKER_ONLY, marker) == GONE
-    assert acts(MARKER_ONLY, marker, old("1", 1)) == []
-    assert acts(MARKER_ONLY, marker, is_whole=False) == []
-    assert acts(MARKER_ONLY, current()) == []
+    assert due_actions(MARKER_ONLY, marker) == GONE
+    assert due_actions(MARKER_ONLY, marker, old("1", 1)) == []
+    assert due_actions(MARKER_ONLY, marker, is_whole=False) == []
+    assert due_actions(MARKER_ONLY, current()) == []
 
 
 def test_expiration_days_also_removes_old_delete_markers():
     marker = current(is_delete_marker=True)
-    assert acts(EXPIRES, marker, seconds=29) == []
-    assert acts(EXPIRES, marker, seconds=30) == GONE
-    assert acts(EXPIRES, marker, old("1", 1), seconds=1000) == []
+    assert due_actions(EXPIRES, marker, seconds=29) == []
+    assert due_actions(EXPIRES, marker, seconds=30) == GONE
+    assert due_actions(EXPIRES, marker, old("1", 1), seconds=1000) == []
 
 
 def test_rule_with_size_filter_skips_delete_markers():
@@ -135,7 +135,7 @@ def test_rule_with_size_filter_skips_delete_markers():
         filter=LifecycleFilter(smaller_than_bytes=10),
         expiration=Expiration(days=1),
     )
-    assert acts(rule, current(is_delete_marker=True), seconds=1000) == []
+    assert due_actions(rule, current(is_delete_marker=True), seconds=1000) == []
 
 
 def test_uploads_are_aborted_by_their_age_and_prefix():

@@ -48,7 +48,7 @@ def expiration(inner):
     return rule(f"<Expiration>{inner}</Expiration>")
 
 
-def chosen(inner):
+def rule_with_filter(inner):
     return rule(chosen=f"<Filter>{inner}</Filter>")
 
 
@@ -60,8 +60,8 @@ def transition(inner):
     return rule(f"<Transition>{inner}</Transition>")
 
 
-def nested(inner):
-    return chosen(f"<And>{inner}</And>")
+def rule_with_and_filter(inner):
+    return rule_with_filter(f"<And>{inner}</And>")
 
 
 FULL = LifecycleRule(
@@ -148,12 +148,12 @@ def test_dates_at_midnight_are_read(text):
         expiration("<Date>2017-13-27</Date>"),
         expiration("<Date>0001-01-01T00:00:00+23:00</Date>"),
         expiration("<ExpiredObjectDeleteMarker>yes</ExpiredObjectDeleteMarker>"),
-        chosen(TAG + TAG.replace(">k<", ">l<")),
-        chosen("<Prefix>p</Prefix>" + TAG),
-        chosen("<Prefix>p</Prefix><And><Prefix>p</Prefix></And>"),
-        chosen("<Tag><Key>k</Key></Tag>"),
-        chosen("<ObjectSizeGreaterThan>big</ObjectSizeGreaterThan>"),
-        nested("<And/>"),
+        rule_with_filter(TAG + TAG.replace(">k<", ">l<")),
+        rule_with_filter("<Prefix>p</Prefix>" + TAG),
+        rule_with_filter("<Prefix>p</Prefix><And><Prefix>p</Prefix></And>"),
+        rule_with_filter("<Tag><Key>k</Key></Tag>"),
+        rule_with_filter("<ObjectSizeGreaterThan>big</ObjectSizeGreaterThan>"),
+        rule_with_and_filter("<And/>"),
         noncurrent(""),
         # Only the pair says when; alone it would count as 0 days.
         noncurrent("<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"),
@@ -210,13 +210,13 @@ def test_values_out_of_range_are_invalid_arguments(rules):
         rule(""),
         rule() + rule(chosen="<Prefix/>", rule_id="two"),
         "".join(rule(rule_id=f"r{number}") for number in range(1001)),
-        nested(TAG * 2),
+        rule_with_and_filter(TAG * 2),
         rule(ABORT, chosen=f"<Filter>{TAG}</Filter>"),
         rule(ABORT, chosen="<Filter><ObjectSizeLessThan>5</ObjectSizeLessThan></Filter>"),
         rule(f"<Expiration>{MARKER}</Expiration>", chosen=f"<Filter>{TAG}</Filter>"),
-        chosen(f"<Prefix>{'ö' * 513}</Prefix>"),
-        chosen("<ObjectSizeGreaterThan>-1</ObjectSizeGreaterThan>"),
-        nested(
+        rule_with_filter(f"<Prefix>{'ö' * 513}</Prefix>"),
+        rule_with_filter("<ObjectSizeGreaterThan>-1</ObjectSizeGreaterThan>"),
+        rule_with_and_filter(
             "<ObjectSizeGreaterThan>5</ObjectSizeGreaterThan>"
             "<ObjectSizeLessThan>5</ObjectSizeLessThan>"
         ),
@@ -239,13 +239,13 @@ def test_rules_that_contradict_themselves_are_invalid_requests(rules):
 
 def test_invalid_filter_tag_is_refused():
     with refused("InvalidTag"):
-        parse(chosen(TAG.replace("<Key>k", f"<Key>{'k' * 129}")))
+        parse(rule_with_filter(TAG.replace("<Key>k", f"<Key>{'k' * 129}")))
 
 
 def test_empty_prefix_beside_another_predicate_is_tolerated():
     size = "<Prefix/><ObjectSizeGreaterThan>2000</ObjectSizeGreaterThan>"
     expected = LifecycleFilter(prefix="", larger_than_bytes=2000)
-    assert parse(chosen(size))[0].filter == expected
+    assert parse(rule_with_filter(size))[0].filter == expected
 
 
 def test_thousand_rules_are_accepted():
