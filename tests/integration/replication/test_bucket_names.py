@@ -28,6 +28,7 @@ HOLDERS = {
     "changes that wait": [
         "ReplicationEventRecord.bucket",
         "ReplicationEventRecord.bucket_incarnation",
+        "LogScan.bucket",
         "QuarantinedVersion.bucket",
         "QuarantinedVersion.bucket_incarnation",
     ],
