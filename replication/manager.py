@@ -12,7 +12,7 @@ from replication.log.bandwidth import NodeBandwidth
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions import conflicts, destinations, region_writes
+from replication.regions import conflicts, destinations, region_writes, rule_writes
 from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.selectors import find_bucket, get_bucket
 
@@ -62,9 +62,9 @@ class AdvancedReplicationManager:
                 )
             name = f"{bucket}-to-{destination.id}"[:63]
             if name in selectors.names_of_former_rules(bucket):
-                region_writes.delete_rule(rule=Rule.objects.get(name=name), author=author)
+                rule_writes.delete_rule(rule=Rule.objects.get(name=name), author=author)
             rules.append(
-                region_writes.save_rule(
+                rule_writes.save_rule(
                     name=name,
                     bucket=bucket,
                     region=region,

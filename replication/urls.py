@@ -6,6 +6,7 @@ from replication.log.api import bandwidth, failures, lanes, links
 from replication.regions.api import (
     conflicts,
     grants,
+    held_deletes,
     imports,
     insight,
     jobs,
@@ -13,9 +14,11 @@ from replication.regions.api import (
     openings,
     pairing,
     regions,
+    rule_preview,
     rules,
     trace,
 )
+from replication.regions.api import node_removal as api_node_removal
 from replication.regions.failover import api as failover
 from replication.repair.api import comparisons, evictions, healing
 from rs3gw.common.web.api_paths import api_path
@@ -32,7 +35,7 @@ router.register("evictions", evictions.EvictionViewSet, basename="eviction")
 router.register("quarantine", evictions.QuarantineViewSet, basename="quarantine")
 router.register("jobs", jobs.CopyJobViewSet, basename="copy-job")
 router.register("imports", imports.ImportViewSet, basename="import")
-router.register("held-deletes", jobs.DeleteHoldViewSet, basename="delete-hold")
+router.register("held-deletes", held_deletes.DeleteHoldViewSet, basename="delete-hold")
 router.register("conflicts", conflicts.ConflictViewSet, basename="conflict")
 router.register("cluster/healing/jobs", healing.HealingJobViewSet, basename="healing-job")
 router.register("cluster/healing/damaged", healing.DamagedViewSet, basename="damaged-body")
@@ -57,14 +60,14 @@ urlpatterns = [
     api_path("regions/<str:name>/remove", regions.RemoveRegionView.as_view(), name="region-remove"),
     api_path("regions/<str:name>/key", pairing.KeyView.as_view(), name="region-key"),
     api_path("regions/<str:name>/shares", pairing.SharesView.as_view(), name="region-shares"),
-    api_path("rules/preview", insight.RulePreviewView.as_view(), name="rule-preview"),
+    api_path("rules/preview", rule_preview.RulePreviewView.as_view(), name="rule-preview"),
     api_path(
         "rules/<str:name>/revisions", rules.RuleRevisionsView.as_view(), name="rule-revisions"
     ),
     api_path("rules/<str:name>/restore", rules.RuleRestoreView.as_view(), name="rule-restore"),
     api_path("cluster/sync", insight.SyncView.as_view(), name="cluster-sync"),
     api_path("topology", insight.TopologyView.as_view(), name="topology"),
-    api_path("outage", insight.OutageView.as_view(), name="outage"),
+    api_path("outage", api_node_removal.OutageView.as_view(), name="outage"),
     api_path("trace", trace.TraceView.as_view(), name="trace"),
     api_path("trace/copy", trace.CopyView.as_view(), name="trace-copy"),
     api_path("failures", failures.FailuresView.as_view(), name="failures"),

@@ -74,7 +74,7 @@ MIDDLEWARE = [
     "django.contrib.messages.middleware.MessageMiddleware",
     "allauth.account.middleware.AccountMiddleware",
     "rs3gw.audit.middleware.AuditMiddleware",
-    "rs3gw.console.middleware.share_people",
+    "rs3gw.console.people_middleware.share_people",
     "rs3gw.people.middleware.second_factor",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "django_prometheus.middleware.PrometheusAfterMiddleware",

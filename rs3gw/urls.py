@@ -4,7 +4,7 @@ from django.contrib import admin
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from rs3gw.console import health, site_health
+from rs3gw.console import health, metrics_view, site_health
 
 admin.autodiscover()
 
@@ -28,7 +28,7 @@ urlpatterns = [
     path("api/", include("rs3gw.people.api.urls")),
     path("api/", include("rs3gw.audit.api.urls")),
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
-    re_path(r"^metrics/?$", health.MetricsView.as_view(), name="metrics"),
+    re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),
     # For `mc ready`, and load balancers that were set up for MinIO.
     path("minio/health/live", health.live),
     re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health.ready),

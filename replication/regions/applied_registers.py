@@ -1,13 +1,10 @@
-"""Applies the registers of regions, rules, pairings, limits and held deletes on this node."""
-
-from collections.abc import Mapping
-from typing import Any
+"""Applies the registers of regions, rules, pairings and limits on this node."""
 
 from django.db.models import F
 
 from replication.log import bucket_state, registers, throttling, write_holds
 from replication.log.bandwidth import BANDWIDTH_SCOPE
-from replication.models import BandwidthLimit, DeleteHold, HoldState, RegionPairing
+from replication.models import BandwidthLimit, RegionPairing
 from replication.regions import earlier_rules, pairing_keys, region_rows, shared_settings
 from replication.regions.core.shared_settings import (
     REGION_SCOPE,
@@ -15,12 +12,16 @@ from replication.regions.core.shared_settings import (
     SHARED_SCOPE,
     parse_shares,
 )
-from rs3gw.common import clock, identity
+from replication.regions.held_delete_registers import (
+    DECISION_SCOPE,
+    HOLD_SCOPE,
+    apply_decision,
+    apply_hold,
+)
+from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
 
-HOLD_SCOPE = "delete-hold"
-DECISION_SCOPE = "delete-decision"
 BUCKET_SCOPE = "bucket"
 
 
@@ -35,33 +36,6 @@ def define_registers() -> None:
     registers.define(HOLD_SCOPE, apply_hold)
     registers.define(DECISION_SCOPE, apply_decision)
     registers.define(write_holds.SCOPE, write_holds.apply_hold)
-
-
-def apply_hold(name: str, value: registers.Value) -> None:
-    """Record the deletes that another node holds back."""
-    message: Mapping[str, Any] = value or {}
-    if not message or message["node"] == identity.load().node_id:
-        # The holder's own row is the source, and may know more by now.
-        return
-    since = clock.from_ms(message["since_ms"])
-    stored = DeleteHold.objects.filter(name=name).first()
-    copied = ("region", "is_outgoing", "bucket", "state", "held", "sample")
-    fields = {field: message[field] for field in copied}
-    fields |= {"node_id": message["node"], "held_since": since}
-    if message["state"] != HoldState.HELD or stored is None or stored.held_since != since:
-        fields["decision"] = ""
-    DeleteHold.objects.update_or_create(name=name, defaults=fields)
-
-
-def apply_decision(name: str, value: registers.Value) -> None:
-    """Note what an operator decided about the deletes that are held now."""
-    message: Mapping[str, Any] = value or {}
-    since = clock.from_ms(message.get("since_ms", 0))
-    DeleteHold.objects.filter(name=name, held_since=since, state=HoldState.HELD).update(
-        decision=message.get("decision", ""),
-        decided_by=message.get("author", ""),
-        decided_at=clock.utcnow(),
-    )
 
 
 def apply_setting(name: str, value: registers.Value) -> None:

@@ -32,8 +32,8 @@ from replication.models import (
     HoldState,
 )
 from replication.regions import delete_guard
-from replication.regions.applied_registers import DECISION_SCOPE, HOLD_SCOPE
 from replication.regions.core import delete_guard as core
+from replication.regions.held_delete_registers import DECISION_SCOPE, HOLD_SCOPE
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.placing import HERE

@@ -14,7 +14,7 @@ from replication.models import BucketReplicationConfig, RegisterRevision, Replic
 from replication.regions import rule_owners
 from replication.regions.core.rule_wording import SINCE, Change, changes, content_of, etag_of
 from replication.regions.core.shared_settings import Share, register_of
-from replication.regions.region_writes import save_rule
+from replication.regions.rule_writes import save_rule
 
 SHOWN_MAX = 100
 

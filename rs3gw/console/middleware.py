@@ -2,24 +2,19 @@
 
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from http import HTTPStatus
 
 from django.conf import settings
-from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect, JsonResponse
 from django.middleware.common import CommonMiddleware
 
 from rs3gw.common import clock
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import access_log, request_ids
 from rs3gw.common.units import parse_count
 from rs3gw.common.web import forwarded
-from rs3gw.console import shared_people
 
 Respond = Callable[[HttpRequest], HttpResponse]
 
-PEOPLE_PATHS = ("/admin/auth/", "/admin/account/", "/admin/password_change/", "/api/people")
 HEALTH = ("/healthz", "/minio/health/")
 # Load balancers, Kubernetes and Prometheus call a node by its address.
 ANY_HOST_PATHS = (*HEALTH, "/metrics")
@@ -75,21 +70,6 @@ def _log(request: HttpRequest, response: HttpResponse, started: float) -> None:
         path=request.path,
         remote=request.META.get("REMOTE_ADDR"),
     )
-
-
-def share_people(get_response: Respond) -> Respond:
-    """Send changes of people to the other nodes at once; the worker would take some seconds."""
-
-    def respond(request: HttpRequest) -> HttpResponse:
-        response = get_response(request)
-        is_change = request.method not in access_log.READS and response.status_code < 400
-        if is_change and request.path.startswith(PEOPLE_PATHS):
-            # The worker tries again, and logs what fails.
-            with suppress(Rs3gwError, DatabaseError):
-                shared_people.share()
-        return response
-
-    return respond
 
 
 def request_limits(get_response: Respond) -> Respond:

@@ -9,7 +9,8 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
 from replication.regions import pauses
-from replication.regions.core.failover import DRILL_PREFIX, Phase
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.failover import Phase
 from replication.regions.failover import decisions, drills, plan
 from replication.repair.healing import report
 from rs3gw.alerts import measuring

@@ -12,7 +12,7 @@ from rest_framework.views import APIView
 
 from replication.log import consistency
 from replication.log.errors import WriteRefused
-from replication.regions.core.failover import DRILL_PREFIX
+from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.insight import freshness
 from rs3gw.common import confirmation
 from rs3gw.common.cache import cached

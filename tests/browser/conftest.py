@@ -16,7 +16,7 @@ from cluster.models import Node
 from replication.log import bucket_writes
 from replication.log.doorbell import Doorbell
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.common import clock, identity
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig
@@ -116,7 +116,7 @@ def busy_node(node, settings):
     region = region_writes.save_region(
         name="eu-west-1", label="Dublin", endpoints=["127.0.0.5:9"], pairing_key="p" * 40
     )
-    region_writes.save_rule(name="photos-to-dublin", bucket="photos", region=region)
+    rule_writes.save_rule(name="photos-to-dublin", bucket="photos", region=region)
     lanes = [
         Lane.objects.create(
             destination_kind="member",

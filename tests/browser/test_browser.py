@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from replication.log import bodies, bucket_writes, object_writes
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text
@@ -158,7 +158,7 @@ def lived_in(photos):
     region = region_writes.save_region(
         name="eu-west-1", endpoints=["127.0.0.5:9"], pairing_key="p" * 40
     )
-    region_writes.save_rule(name="photos-to-dublin", bucket="photos", region=region)
+    rule_writes.save_rule(name="photos-to-dublin", bucket="photos", region=region)
     put(photos, "2026/plan.txt", b"first", tags={"tier": "gold"}, metadata={"camera": "X100"})
     put(photos, "2026/plan.txt", b"second plan", tags={"tier": "gold", "year": "2026"})
     put(photos, "2026/gone.txt", b"gone")

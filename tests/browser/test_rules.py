@@ -7,7 +7,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left
 from replication.log import object_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.region_endpoints import SPACE
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -38,7 +38,7 @@ def rule(busy_node, monkeypatch):
         bucket=bucket, key=EVIL, body=blobs.stage([b"!"]), headers=ObjectHeaders()
     )
     stored = BucketReplicationConfig.objects.select_related("region").get()
-    return region_writes.save_rule(
+    return rule_writes.save_rule(
         name=stored.name,
         bucket=stored.bucket,
         region=stored.region,
@@ -90,7 +90,7 @@ def test_rule_is_edited_with_live_preview(rule, open_page):
 
 def test_concurrent_rule_edit_shows_both_versions(rule, open_page):
     page = open_page(form_of(rule))
-    region_writes.pause_rule(rule, author="vera")
+    rule_writes.pause_rule(rule, author="vera")
     page.fill("#id_rpo_seconds", "900")
     page.click("input[name=_continue]")
     both = page.locator(".both-sides")

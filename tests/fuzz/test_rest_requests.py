@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.log import bucket_writes
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.people import services as people
 from tests.fuzz.mutation import FUZZED, bounded
 
@@ -84,7 +84,7 @@ def test_rest_requests_never_cause_internal_error(node):
     region = region_writes.save_region(
         name="far", endpoints=["127.0.0.5:9"], pairing_key="p" * 40, author="olga"
     )
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     _, token = people.make_token(people.make_person(username="olga", role=people.Role.ADMIN))
     api = Client(headers={"Authorization": f"Token {token}"}, raise_request_exception=True)
     known = list(operations())

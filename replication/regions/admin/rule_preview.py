@@ -12,7 +12,7 @@ from django.views.decorators.http import require_POST
 from replication.core.rules import Left, Rule
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.admin.filter_field import FilterWidget, editors_context
 from replication.regions.core.conditions import Conditions
 from replication.regions.core.rule_wording import SINCE
@@ -113,7 +113,7 @@ def label_of(name: str) -> str:
 def _rule_of(form: Any) -> Rule:
     """Return the rule that a form asks for, or raise `ControlError`."""
     row = form.instance
-    rule, _ = region_writes.checked_rule(
+    rule, _ = rule_writes.checked_rule(
         name=row.name or NEW_NAME, bucket=row.bucket, region=row.region, **row.to_rule().options()
     )
     if form.cleaned_data.get("copies_existing"):

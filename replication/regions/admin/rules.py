@@ -25,7 +25,7 @@ from replication.log.admin.schedule_field import ScheduleField
 from replication.log.core.bucket_owners import BucketStatus, describe
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, CopyKind
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.admin.filter_field import FilterField
 from replication.regions.admin.rule_history import RuleHistoryMixin
 from replication.regions.admin.rule_preview import RulePreviewMixin
@@ -141,10 +141,10 @@ class RuleListMixin(AdminMixin):
         author = request.user.get_username()
         try:
             if action == "pause":
-                region_writes.pause_rule(rule, author=author)
+                rule_writes.pause_rule(rule, author=author)
                 message, opposite = f"Paused {rule.name}; its changes wait.", "resume"
             else:
-                region_writes.resume_rule(rule, author=author)
+                rule_writes.resume_rule(rule, author=author)
                 message, opposite = f"Resumed {rule.name}.", "pause"
             url = reverse(f"admin:{_NAME}_steer", args=[rule_id, opposite])
             show_success(request, message, Undo(url, "rule", rule.name))
@@ -240,7 +240,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 
 
 def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
-    if missing := describe(region_writes.bucket_status(rule), rule.bucket, rule.owner):
+    if missing := describe(rule_writes.bucket_status(rule), rule.bucket, rule.owner):
         raise ControlError(f"{missing} There is nothing to compare.")
     order = Order(
         kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
@@ -300,7 +300,7 @@ class BucketReplicationConfigAdmin(
 
     @admin.display(description="Not in effect")
     def missing_bucket(self, rule: BucketReplicationConfig) -> str:
-        status = region_writes.bucket_status(rule)
+        status = rule_writes.bucket_status(rule)
         return f"{describe(status, rule.bucket, rule.owner)} {BUCKET_ADVICE.get(status, '')}"
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
@@ -308,13 +308,13 @@ class BucketReplicationConfigAdmin(
         if obj is None:
             return self.fieldsets
         first, *others = self.fieldsets
-        has_bucket = region_writes.bucket_status(obj) is BucketStatus.PRESENT
+        has_bucket = rule_writes.bucket_status(obj) is BucketStatus.PRESENT
         before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []
         return [(None, {"fields": [*before, *first[1]["fields"], *after]}), *others]
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         self.refuse_stale(request, obj)
-        saved = region_writes.save_rule(
+        saved = rule_writes.save_rule(
             name=obj.name,
             bucket=obj.bucket,
             region=obj.region,
@@ -327,11 +327,11 @@ class BucketReplicationConfigAdmin(
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, region_writes.pause_rule, "paused")
+        change_all(request, queryset, rule_writes.pause_rule, "paused")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, region_writes.resume_rule, "resumed")
+        change_all(request, queryset, rule_writes.resume_rule, "resumed")
 
     @admin.action(description="Compare with the copy", permissions=["operate"])
     def compare(self, request: HttpRequest, queryset: Rules) -> None:
@@ -342,5 +342,5 @@ class BucketReplicationConfigAdmin(
         change_all(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        region_writes.delete_rule(rule=obj, author=request.user.get_username())
+        rule_writes.delete_rule(rule=obj, author=request.user.get_username())
         self.log_deleted(request, obj)

@@ -1,18 +1,14 @@
-"""Jobs between regions by REST, and deletes of other regions that wait for a decision."""
+"""`/api/jobs/`: the jobs of the region."""
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import mixins, serializers
-from rest_framework.decorators import action
 from rest_framework.request import Request
-from rest_framework.response import Response
 
 from replication.core.jobs import Order
 from replication.jobs import controls
-from replication.jobs.api import ChangedByServices, JobViewSet
+from replication.jobs.api import JobViewSet
 from replication.jobs.turns import kinds
 from replication.log import job_owners
-from replication.models import CopyJob, CopyKind, DeleteHold, HoldState
-from replication.regions import held_deletes
+from replication.models import CopyJob, CopyKind
 from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
@@ -109,49 +105,3 @@ class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
         """Start a job, such as copying a bucket or comparing it with its copy."""
         author = request.user.get_username()
         return controls.start(Order(**data), "asked for", author=author)
-
-
-class DeleteHoldSerializer(ModelSerializer):
-    """Deletes of one bucket that one region sent and one node holds."""
-
-    sample = serializers.ListField(child=serializers.CharField(), read_only=True)
-
-    class Meta:
-        model = DeleteHold
-        fields = [
-            "name",
-            "bucket",
-            "region",
-            "is_outgoing",
-            "node_id",
-            "state",
-            "held",
-            "sample",
-            "held_since",
-            "decision",
-            "decided_by",
-            "decided_at",
-        ]
-
-
-class DeleteHoldViewSet(ChangedByServices):
-    """Deletes from other regions above the safety limit. Any node can release or reject them."""
-
-    access = Access(read=ANY_LOGIN, change="replication.change_deletehold")
-    queryset = DeleteHold.objects.exclude(state=HoldState.COUNTING)
-    serializer_class = DeleteHoldSerializer
-    lookup_field = "name"
-    lookup_value_regex = "[^/]+"
-    filterset_fields = ["state", "region", "bucket"]
-
-    @extend_schema(request=None)
-    @action(detail=True, methods=["post"])
-    def release(self, request: Request, name: str) -> Response:
-        """Apply the held deletes."""
-        return self.changed(held_deletes.release_deletes)
-
-    @extend_schema(request=None)
-    @action(detail=True, methods=["post"])
-    def reject(self, request: Request, name: str) -> Response:
-        """Keep the objects; rules copy them back to the region that deleted them."""
-        return self.changed(held_deletes.reject_deletes)

@@ -1,14 +1,17 @@
-"""What leaving, returning, repairing or removing a node would do, by REST."""
+"""REST API that predicts the effects of an outage, and of a node's leave, repair or removal."""
 
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.log.core.body_placement import Load
 from replication.regions.core.node_removal import Step
-from replication.regions.insight import node_removal
+from replication.regions.core.outage import Outage
+from replication.regions.insight import node_removal, outage
+from replication.regions.insight.outage import Answer
 from replication.repair.api.healing import LoadSerializer
 from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 
 
 class StepQuerySerializer(Serializer):
@@ -42,3 +45,40 @@ class EffectsView(APIView):
     def get(self, request: Request, data: Data, node_id: str) -> object:
         """Return what would happen if the node left, resumed, was filled up or was removed."""
         return node_removal.prospect(node_id, Step(data["step"]))
+
+
+NodeLoadSerializer = serializer_of(Load, "NodeLoad")
+NodeOutageSerializer = serializer_of(
+    Outage,
+    "NodeOutage",
+    refusing="Buckets that refuse writes.",
+    degrading="Buckets that refuse writes for a while.",
+    single="Objects with one copy left.",
+    unreadable="Objects without a copy, until a member comes back.",
+    only_there="Changes that no other member has, by member.",
+)
+OutageAnswerSerializer = serializer_of(
+    Answer, "OutageAnswer", weakest="The effect of losing each member on its own."
+)
+
+
+class OutageQuestionSerializer(Serializer):
+    """The nodes and regions whose outage is simulated."""
+
+    nodes = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
+    regions = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
+    lasts_seconds = serializers.FloatField(
+        default=3600.0,
+        min_value=0,
+        max_value=outage.LASTS_SECONDS_MAX,
+        help_text="How long the regions are unreachable.",
+    )
+
+
+class OutageView(APIView):
+    access = Access(change="cluster.view_node")
+
+    @operation("outage_simulate", body=OutageQuestionSerializer, answer=OutageAnswerSerializer)
+    def post(self, request: Request, data: Data) -> object:
+        """Simulate an outage: which buckets refuse writes, and which objects lose copies."""
+        return outage.simulate(**data)

@@ -16,7 +16,7 @@ from replication.core.rules import OPTION_NAMES, Left
 from replication.core.schedule import BadLimit, parse_schedule
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import region_writes, rule_history
+from replication.regions import rule_history, rule_writes
 from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
 from replication.regions.rule_history import RuleRevision
@@ -202,7 +202,7 @@ class RuleViewSet(NamedViewSet):
     def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         """Remove a rule; its copies stay."""
         self._check_if_match(request)
-        region_writes.delete_rule(rule=self.get_object(), author=self.author())
+        rule_writes.delete_rule(rule=self.get_object(), author=self.author())
         return Response(status=status.HTTP_204_NO_CONTENT)
 
     def _check_if_match(self, request: Request) -> None:
@@ -211,25 +211,25 @@ class RuleViewSet(NamedViewSet):
 
     def perform_create(self, serializer: Any) -> None:
         values = serializer.validated_data
-        serializer.instance = region_writes.save_rule(**values, author=self.author())
+        serializer.instance = rule_writes.save_rule(**values, author=self.author())
 
     def perform_update(self, serializer: Any) -> None:
         rule = serializer.instance
         stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
         values = stored | rule.to_rule().options() | serializer.validated_data
         self.refuse_other_name(rule.name, values["name"])
-        serializer.instance = region_writes.save_rule(**values, author=self.author())
+        serializer.instance = rule_writes.save_rule(**values, author=self.author())
 
     @operation(answer=RuleSerializer)
     @action(detail=True, methods=["post"])
     def pause(self, request: Request, name: str) -> Any:
         """Pause a rule. Its changes wait; the region's other rules continue."""
-        region_writes.pause_rule(self.get_object(), author=self.author())
+        rule_writes.pause_rule(self.get_object(), author=self.author())
         return self.get_object()
 
     @operation(answer=RuleSerializer)
     @action(detail=True, methods=["post"])
     def resume(self, request: Request, name: str) -> Any:
         """Resume, and send the changes that waited."""
-        region_writes.resume_rule(self.get_object(), author=self.author())
+        rule_writes.resume_rule(self.get_object(), author=self.author())
         return self.get_object()

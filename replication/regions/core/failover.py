@@ -10,13 +10,12 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any, TypeVar, get_origin
 
+from replication.regions.core.drill_names import DRILL_PREFIX
+
 T = TypeVar("T")
 HOLD_SECONDS = 120
 HOLD_SECONDS_MAX = 3600
 COMPARE_SECONDS_MAX = 86_400
-DRILL_PREFIX = "rs3gw-drill-"
-# No account can have this name, so no application's bucket is ever taken for a drill's.
-DRILL_OWNER = "(drill)"
 
 
 class Phase(StrEnum):

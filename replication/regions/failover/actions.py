@@ -8,8 +8,8 @@ from django.db import transaction
 
 from cluster import selectors as cluster
 from replication.log.errors import ControlError
+from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.failover import (
-    DRILL_PREFIX,
     HOLD_SECONDS,
     HOLD_SECONDS_MAX,
     Decision,

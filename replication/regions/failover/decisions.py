@@ -15,7 +15,7 @@ from replication.core.rules import OPTION_NAMES, Left
 from replication.log import bucket_owners, registers, write_holds
 from replication.log.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import pairing_keys, region_writes
+from replication.regions import pairing_keys, rule_writes
 from replication.regions.core.failover import BucketReport, Decision, Phase, parse
 from replication.regions.core.shared_settings import Share
 from replication.regions.serving import allowed_buckets
@@ -124,7 +124,7 @@ def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None
     while BucketReplicationConfig.objects.filter(name=name).exists():
         number += 1
         name = f"{base}-{number}"
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name=name,
         bucket=bucket,
         region=ReplicationRegion.objects.get(name=region),
@@ -155,7 +155,7 @@ def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
     for rule in rules_to(region).filter(bucket=bucket):
         if standby := registers.read(STANDBY_SCOPE, rule.name):
             if standby["is_new"] and not keeps_new:
-                region_writes.delete_rule(rule=rule, author=AUTHOR)
+                rule_writes.delete_rule(rule=rule, author=AUTHOR)
             else:
                 _switch(rule, is_enabled=True)
             delete_register(scope=STANDBY_SCOPE, name=rule.name, author=AUTHOR)
@@ -164,7 +164,7 @@ def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
 def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
     rule = row.to_rule()
     options: Any = {name: getattr(rule, name) for name in OPTION_NAMES} | {"is_enabled": is_enabled}
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name=row.name,
         bucket=row.bucket,
         region=row.region,

@@ -12,8 +12,8 @@ from replication.jobs.registers import forget_job
 from replication.log import bodies, bucket_writes, consistency, object_writes
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
 from replication.models import CopyJob
-from replication.regions import region_writes
-from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX
+from replication.regions import rule_writes
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import actions, decisions
 from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -80,7 +80,7 @@ def remove(region: str, bucket: Bucket) -> None:
         if decisions.find(region, bucket.name):
             decisions.forget(region, bucket.name)
         for rule in decisions.rules_to(region).filter(bucket=bucket.name):
-            region_writes.delete_rule(rule=rule, author=decisions.AUTHOR)
+            rule_writes.delete_rule(rule=rule, author=decisions.AUTHOR)
         for job in CopyJob.objects.filter(bucket=bucket.name):
             forget_job(job.name, decisions.AUTHOR)
     # The worker tries again later.

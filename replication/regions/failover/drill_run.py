@@ -11,8 +11,9 @@ from typing import Any
 from replication.log import bucket_writes
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.core.failover import DRILL_OWNER, Phase
+from replication.regions import rule_writes
+from replication.regions.core.drill_names import DRILL_OWNER
+from replication.regions.core.failover import Phase
 from replication.regions.failover import (
     actions,
     decisions,
@@ -65,7 +66,7 @@ class DrillRun:
         if not region.is_enabled:
             raise ControlError(f"Replication to {region.name} is paused.")
         bucket_writes.create_bucket(name=self._name, owner=DRILL_OWNER)
-        region_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
+        rule_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
         self._write_here()
         self._wait(lambda: self._ask_partner("read") == self._written)
         # The other region may ask any of our nodes which buckets are copied.

@@ -11,7 +11,8 @@ from django.db import transaction
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
-from replication.regions.core.failover import DRILL_PREFIX, parse
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.failover import parse
 from replication.regions.failover import exchange
 from rs3gw.common import clock, identity
 

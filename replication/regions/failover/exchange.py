@@ -15,13 +15,8 @@ from replication.log.core.bucket_owners import BucketStatus
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion, SiteReport
 from replication.regions import pairing_keys, routing
-from replication.regions.core.failover import (
-    DRILL_PREFIX,
-    HOLD_SECONDS_MAX,
-    BucketReport,
-    Decision,
-    parse,
-)
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.failover import HOLD_SECONDS_MAX, BucketReport, Decision, parse
 from replication.regions.core.shared_settings import Share
 from replication.regions.failover import decisions, reports
 from replication.regions.region_endpoints import FAILOVER

@@ -10,7 +10,8 @@ from django.conf import settings
 
 from replication.models import DeleteHold, HoldState, SiteReport
 from replication.regions import pairing_keys
-from replication.regions.core.failover import DRILL_PREFIX, BucketReport, Decision, Phase, parse
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.failover import BucketReport, Decision, Phase, parse
 from replication.regions.core.shared_settings import Share
 from replication.regions.failover import decisions, exchange, reports
 from rs3gw.common import clock

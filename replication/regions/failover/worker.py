@@ -18,7 +18,8 @@ from django.db import transaction
 from cluster.errors import PeerError
 from replication.log import progress
 from replication.regions.copying.worker import is_ours
-from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX, Decision, Phase, advance
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.core.failover import Decision, Phase, advance
 from replication.regions.failover import decisions, drill_buckets, drills, exchange, reports
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
 from replication.regions.region_endpoints import DRILL, DrillStep

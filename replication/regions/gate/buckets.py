@@ -7,7 +7,7 @@ from django.conf import settings
 from replication.log import bucket_state, bucket_writes
 from replication.models import AppliedActor, Register
 from replication.regions import pairing_keys
-from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.shared_settings import Share
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import admission as core

@@ -11,7 +11,7 @@ from replication.models import (
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions import destinations, grant_rows, region_writes
+from replication.regions import destinations, grant_rows, rule_writes
 from replication.regions.core.grants import ROOT, checked_patterns, is_made_through_s3
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -135,7 +135,7 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
 def turn_off(rows: Iterable[BucketReplicationConfig], *, author: str) -> None:
     for row in rows:
         options = row.to_rule().options() | {"is_enabled": False}
-        region_writes.save_rule(
+        rule_writes.save_rule(
             name=row.name, bucket=row.bucket, region=row.region, author=author, **options
         )
 

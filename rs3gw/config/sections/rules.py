@@ -6,7 +6,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Left, OnExit, PriorityClass, Rule
 from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.core.rewriting import check_rule
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
@@ -56,7 +56,7 @@ def _read() -> dict[str, Fields]:
 def _save(change: Change, author: str) -> None:
     current = _ROWS.filter(name=change.name).first()
     sets_copies = current is None or _COPIES in change.new_values()
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name=change.name,
         bucket=change.after["bucket"],
         region=ReplicationRegion.objects.get(name=change.after["region"]),
@@ -86,8 +86,8 @@ RULES = Section(
     right="replication.change_bucketreplicationconfig",
     read=_read,
     save=_save,
-    remove=lambda name, author: region_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
-    lost=lambda: {row.name for row in _ROWS.all() if region_writes.bucket_status(row).is_lost},
+    remove=lambda name, author: rule_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
+    lost=lambda: {row.name for row in _ROWS.all() if rule_writes.bucket_status(row).is_lost},
     made_for=_made_for,
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

@@ -12,7 +12,7 @@ from django.http import HttpResponse
 from replication.core.rules import Left, Rule, by_rank
 from replication.log import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.grants import endpoint_buckets
 from replication.regions.insight.rule_draft import HERE, S3Call
 from replication.regions.tracing import without_versions
@@ -101,7 +101,7 @@ def put_replication(request: S3Request) -> HttpResponse:
     consent = permissions.ask_destinations(request, plan.sending)
     unchecked = sorted({*consent.unasked, *_check_versioning(plan)})
     for rule in plan.saves:
-        region_writes.ask_region(rule, regions[rule.region])
+        rule_writes.ask_region(rule, regions[rule.region])
     author = request.caller.access_key_id
     endpoint_buckets.claim_checked(bucket.owner, consent.claiming, author=author)
     claiming = endpoint_buckets.unclaimed(bucket.owner, rules)
@@ -127,7 +127,7 @@ def _check_rules(plan: Plan, regions: Mapping[str, ReplicationRegion]) -> None:
     """Refuse what the admin and REST would refuse too."""
     replaced = {*plan.removes, *(rule.name for rule in plan.saves)}
     for rule in plan.saves:
-        region_writes.checked_rule(
+        rule_writes.checked_rule(
             name=rule.name,
             bucket=rule.bucket,
             region=regions[rule.region],
@@ -149,9 +149,9 @@ def _check_versioning(plan: Plan) -> list[str]:
 def _apply(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str) -> None:
     """Save and delete rules on every node."""
     for row in BucketReplicationConfig.objects.filter(name__in=plan.removes):
-        region_writes.delete_rule(rule=row, author=author)
+        rule_writes.delete_rule(rule=row, author=author)
     for rule in plan.saves:
-        region_writes.save_rule(
+        rule_writes.save_rule(
             name=rule.name,
             bucket=rule.bucket,
             region=regions[rule.region],
@@ -169,7 +169,7 @@ def delete_replication(request: S3Request) -> HttpResponse:
     claiming = endpoint_buckets.unclaimed(bucket.owner, selectors.rules_of(bucket.name))
     endpoint_buckets.claim(bucket.owner, claiming, author=author)
     for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name):
-        region_writes.delete_rule(rule=row, author=author)
+        rule_writes.delete_rule(rule=row, author=author)
     if SETTING in bucket_settings.of(bucket).texts:
         return delete_setting(SETTING)(request)
     return Answer(status=204)

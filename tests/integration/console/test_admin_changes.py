@@ -15,7 +15,7 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3.accounts import users
 from rs3gw.s3.models import AccessKey
@@ -194,7 +194,7 @@ def test_rule_is_created_updated_and_deleted(console, bucket, region):
 
 
 def test_region_with_a_rule_cannot_be_deleted(console, bucket, region):
-    region_writes.save_rule(name="photos-out", bucket="photos", region=region, author="olga")
+    rule_writes.save_rule(name="photos-out", bucket="photos", region=region, author="olga")
     url = reverse("admin:replication_replicationregion_delete", args=[region.pk])
     answer = console.post(url, {"post": "yes"}, follow=True)
 
@@ -302,7 +302,7 @@ def test_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
 
 
 def test_pages_say_that_bucket_deletion_is_not_replicated(console, region, bucket):
-    region_writes.save_rule(name="out", bucket=bucket.name, region=region)
+    rule_writes.save_rule(name="out", bucket=bucket.name, region=region)
     lanes.ensure_lanes()
     asked = console.get(f"/admin/storage/bucket/{bucket.pk}/delete/").content.decode()
     assert f"Its copies in {region.name} stay." in asked

@@ -13,7 +13,7 @@ from django.urls import reverse
 from cluster import selectors as cluster_selectors
 from replication.log import backlog, throttling
 from replication.models import Lane
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 
@@ -215,7 +215,7 @@ def test_viewer_has_read_only_access(client, node, lane, make_events, park):
 
 def test_viewer_can_open_every_menu_item(client, operator, bucket, region, lane):
     """Reads the menu as a browser does, and the first row of each list behind it."""
-    region_writes.save_rule(name="out", bucket="photos", region=region, author="olga")
+    rule_writes.save_rule(name="out", bucket="photos", region=region, author="olga")
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     menu = client.get("/admin/").text.partition('<nav class="sections"')[2].partition("</nav>")[0]
     offered = re.findall(r'<a [^>]*href="([^"]+)"', menu)

@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from replication.log import bandwidth
 from replication.models import BandwidthLimit, Lane
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.common import clock
 from rs3gw.console import metrics
 
@@ -50,7 +50,7 @@ def test_limit_form_creates_limit_or_shows_error(console, region):
 
 
 def test_limit_of_a_rule_is_lifted_on_the_page_of_rules(console, bucket, region):
-    rule = region_writes.save_rule(
+    rule = rule_writes.save_rule(
         name="photos", bucket="photos", region=region, bandwidth_bytes_per_second=2048
     )
     assert "for an hour" in act(console, "bucketreplicationconfig", rule, "lift_limit")

@@ -7,7 +7,7 @@ import pytest
 from django.urls import reverse
 
 from replication.log import bucket_writes, object_writes
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
@@ -49,7 +49,7 @@ def test_bucket_usage_is_counted_in_batches(bucket, put_object, monkeypatch, con
 def test_page_query_count_is_constant(
     bucket, region, put_object, console, django_assert_max_num_queries
 ):
-    region_writes.save_rule(name="copy", bucket="photos", region=region)
+    rule_writes.save_rule(name="copy", bucket="photos", region=region)
     for number in range(30):
         put_object(bucket, f"{number:02}.jpg")
     for number in range(5):

@@ -8,7 +8,7 @@ from django.core.management import CommandError, base, call_command
 
 from replication.log import bandwidth, bucket_writes
 from replication.models import BucketReplicationConfig, Register, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.config.management.commands.config import Command
@@ -157,10 +157,8 @@ def test_apply_reverts_drift_and_prune_removes_extras(wanted, tmp_path, capsys):
     bucket_writes.delete_bucket_setting(bucket=photos, name="policy")
     users.put_user_policy(users.get_user("alice"), "more", json.dumps(READING))
     cold = ReplicationRegion.objects.get(name="cold")
-    region_writes.save_rule(name="logs-to-cold", bucket="logs", region=cold)
-    region_writes.pause_rule(
-        BucketReplicationConfig.objects.get(name="photos-to-eu"), author="olga"
-    )
+    rule_writes.save_rule(name="logs-to-cold", bucket="logs", region=cold)
+    rule_writes.pause_rule(BucketReplicationConfig.objects.get(name="photos-to-eu"), author="olga")
     bandwidth.lift_limit(scope="bucket", name="logs", seconds=60)
 
     status, said = run(capsys, "plan", exported)

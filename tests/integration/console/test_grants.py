@@ -6,7 +6,7 @@ from django.urls import reverse
 
 from replication.log import bucket_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import grant_rows, region_writes
+from replication.regions import grant_rows, region_writes, rule_writes
 from replication.regions.grants import services
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
@@ -80,7 +80,7 @@ def test_admin_creates_shows_and_revokes_grants(console, cloud):
         assert "acme-*, and new ones" in console.get(page).text
 
     bucket_writes.create_bucket(name="app", owner="alice")
-    region_writes.save_rule(name="app:copy", bucket="app", region=cloud)
+    rule_writes.save_rule(name="app:copy", bucket="app", region=cloud)
     grant = services.get(account="alice", region="cloud")
     revoke = reverse("admin:replication_replicationgrant_delete", args=[grant.pk])
     assert "app:copy" in console.get(revoke).text

@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from replication.log import bandwidth, bucket_writes
 from replication.log.lanes import ensure_lanes
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.common.environment import env
 from rs3gw.console.effective_settings import read_manual, without_secrets
 
@@ -43,7 +43,7 @@ def test_passwords_in_urls_are_masked():
 
 
 def test_outage_page_simulates_an_outage(console, bucket, region, put_object):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     put_object(bucket, "a", b"x" * 5000)
     ensure_lanes()
     url = reverse("admin:outage")

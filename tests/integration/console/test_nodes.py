@@ -15,7 +15,7 @@ from cluster.core.tokens import TokenState
 from cluster.models import JoinToken, LeaveRun, Node, PeerView, RemovedNode
 from cluster.services import disk_space
 from replication.models import DeleteHold, HealingJob, Lane
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.alerts.models import AlertStanding
 from rs3gw.common import clock
 from rs3gw.console import navigation
@@ -194,7 +194,7 @@ def test_sidebar_shows_counts_of_pending_decisions(console):
 def test_search_finds_by_name_only_permitted_items(console, bucket, region, put_object):
     key = "2026/<b>cat</b>.jpg"
     put_object(bucket, key)
-    region_writes.save_rule(name="photos-out", bucket="photos", region=region)
+    rule_writes.save_rule(name="photos-out", bucket="photos", region=region)
     url = reverse("admin:search")
 
     def find(text):

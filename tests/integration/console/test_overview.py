@@ -36,7 +36,7 @@ from replication.models import (
     Lane,
     NodeSample,
 )
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from replication.regions.insight import topology
 from replication.regions.region_endpoints import LINKS
 from rs3gw.common import clock, process_state
@@ -74,7 +74,7 @@ def test_link_is_paused_and_message_offers_undo(console, lane):
 
 
 def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, bucket, make_events):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
     make_events(40, age_seconds=70)
@@ -95,7 +95,7 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, buck
 
 
 def test_bandwidth_limit_of_sole_rule_can_be_lifted(console, region, bucket, make_events):
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
     )
     ensure_lanes()
@@ -262,7 +262,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
 
 
 def test_link_report_to_region_includes_only_its_links(console, region, bucket):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     process_state.reset()
     assert [link[:3] for link in topology.links_answer("eu-west-1")["links"]] == [
@@ -275,7 +275,7 @@ def test_sample_object_is_written_to_bucket_with_rule(console, bucket, region):
     url = reverse("admin:test-object")
     assert "Write a test object" in live(console)["steps"]
     bucket_writes.create_bucket(name="backups", owner="root")
-    region_writes.save_rule(name="out", bucket="backups", region=region)
+    rule_writes.save_rule(name="out", bucket="backups", region=region)
     answer = console.post(url, {"object": "test"}, follow=True)
     assert "Wrote rs3gw-test-object.txt to backups." in answer.content.decode()
     assert live(console)["steps"].strip() == ""

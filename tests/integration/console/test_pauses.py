@@ -8,7 +8,7 @@ from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
 from replication.log import event_log, link_history, rule_backlog, selectors
 from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pauses, region_writes, tasks
+from replication.regions import pauses, region_writes, rule_writes, tasks
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
 from rs3gw.people import services as people
@@ -68,7 +68,7 @@ def test_backlog_counts_only_changes_matching_a_rule(
         put_object(bucket, key)
     ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(days=1))
     chosen = ReplicationFilter.prefix("eu/")
-    region_writes.save_rule(name="out", bucket="photos", region=region, filter=chosen)
+    rule_writes.save_rule(name="out", bucket="photos", region=region, filter=chosen)
     for shard, cursor in enumerate(cursors):
         Lane.objects.create(
             destination_kind="region", destination=region.name, shard=shard, cursor=cursor

@@ -12,7 +12,7 @@ from replication.log import link_history, object_writes, rpo_targets
 from replication.log.errors import ControlError
 from replication.log.lanes import ensure_lanes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from replication.regions.core.topology import Edge, Place
 from replication.regions.insight import preview
 from replication.regions.region_endpoints import RULES
@@ -61,7 +61,7 @@ def test_preview_counts_matching_objects_before_rule_is_saved(console, objects, 
 
 
 def test_preview_names_objects_matched_by_higher_priority_rule(console, objects, region):
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="first",
         bucket="photos",
         region=region,
@@ -88,7 +88,7 @@ def test_preview_refuses_invalid_rule(console, objects, region):
 
 
 def test_outage_is_simulated_for_nodes_and_regions(console, objects, region):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     found = ask(console, "/api/outage/", {"nodes": ["node-1"], "regions": ["eu-west-1"]}).json()
     assert found["region"]["has_majority"] is False
@@ -130,7 +130,7 @@ def stub_region_response(monkeypatch):
 
 
 def test_topology_merges_rules_of_both_regions(console, bucket, region, other_region_tells):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     assert console.get("/api/topology/").json()["silent"] == ["eu-west-1"]
     other_region_tells(edges_back(changes_bodies=True))
     found = console.get("/api/topology/").json()
@@ -144,13 +144,13 @@ def test_body_transform_is_refused_for_bidirectional_replication(
     other_region_tells(edges_back())
     steps = ({"kind": "recompress", "encoding": "gzip"},)
     with pytest.raises(ControlError, match="both directions"):
-        region_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
+        rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
     other_region_tells({"rules": []})
-    region_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
+    rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
 
 
 def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
-    region_writes.save_rule(name="out", bucket="photos", region=region, rpo_seconds=60)
+    rule_writes.save_rule(name="out", bucket="photos", region=region, rpo_seconds=60)
     ensure_lanes()
     assert rpo_targets.missed() == []
     long_ago = clock.utcnow() - timedelta(seconds=90)
@@ -167,7 +167,7 @@ def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
 
 
 def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region, capsys):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     with pytest.raises(SystemExit):
         call_command("sync_status")
@@ -177,7 +177,7 @@ def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region,
 
 
 def test_edit_that_orphans_replicas_needs_confirmation_with_count(console, objects, region):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     logs = {"filter": {"prefix": "logs/"}}
     found = ask(console, "/api/rules/preview/", {**RULE, **logs, "name": "out"}).json()
     leaving = {"objects": 1, "size_bytes": 9000, "sample": ["photos/c"], "is_complete": True}
@@ -199,7 +199,7 @@ def test_edit_that_orphans_replicas_needs_confirmation_with_count(console, objec
 
 
 def test_rule_form_confirms_edit_that_orphans_replicas(console, objects, region):
-    rule = region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule = rule_writes.save_rule(name="out", bucket="photos", region=region)
     page = reverse("admin:replication_bucketreplicationconfig_change", args=[rule.pk])
     initial = console.get(page).context["adminform"].form.initial
     fields = {name: value for name, value in initial.items() if value not in (None, False)}

@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from replication.log import registers
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.s3_endpoints import checks
 
@@ -86,12 +86,12 @@ def test_all_links_to_a_region_are_paused_on_every_node(console, region):
 
 
 def test_region_deletion_removes_only_confirmed_rules(console, region, bucket):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     url = reverse("admin:replication_replicationregion_delete", args=[region.pk])
     assert "deletes 1 rule" in console.get(url).content.decode()
     agreed = {"post": "yes", "rules": ["out"]}
     assert "Nothing was removed" in console.post(url, agreed, follow=True).content.decode()
-    region_writes.save_rule(name="later", bucket="photos", region=region)
+    rule_writes.save_rule(name="later", bucket="photos", region=region)
     named = {**agreed, "name": region.name}
     assert "later" in console.post(url, named, follow=True).content.decode()
     assert BucketReplicationConfig.objects.count() == 2
@@ -100,7 +100,7 @@ def test_region_deletion_removes_only_confirmed_rules(console, region, bucket):
 
 
 def test_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
-    region_writes.save_rule(name="out", bucket="photos", region=region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
     CopyJob.objects.update(kind="import", state="running")
     answer = console.post(
         f"/api/regions/{region.name}/remove/", {"rules": ["out"]}, content_type="application/json"

@@ -13,7 +13,7 @@ from django.urls import reverse
 from replication.core.filters import ReplicationFilter
 from replication.log.lanes import ensure_lanes
 from replication.models import BucketReplicationConfig, RegisterRevision
-from replication.regions import region_writes, rule_history
+from replication.regions import rule_history, rule_writes
 from replication.regions.region_endpoints import SPACE
 from rs3gw.s3.replication_rules.core.documents import parse_replication
 from tests.answers import peers_answer
@@ -31,7 +31,7 @@ LINES = {
 @pytest.fixture
 def rule(bucket, region, monkeypatch):
     peers_answer(monkeypatch, SPACE.path, lambda _: None)
-    return region_writes.save_rule(
+    return rule_writes.save_rule(
         name="out",
         bucket="photos",
         region=region,
@@ -55,7 +55,7 @@ def test_rule_list_shows_status_and_pauses_rules(
     ensure_lanes()
     put_object(bucket, "logs/a")
     for number in range(6):
-        region_writes.save_rule(
+        rule_writes.save_rule(
             name=f"more-{number}", bucket="photos", region=rule.region, is_paused=number > 3
         )
     with django_assert_max_num_queries(22):
@@ -109,7 +109,7 @@ def test_rule_is_previewed_while_editing(console, rule, put_object, bucket):
 def test_stale_edit_shows_both_versions(console, rule):
     url = url_of("change", rule.pk)
     seen = console.get(url).context["seen"]
-    region_writes.pause_rule(rule, author="vera")
+    rule_writes.pause_rule(rule, author="vera")
     answer = console.post(url, form_of(rule, rpo_seconds=60, seen=seen))
     assert "vera changed this rule" in answer.content.decode()
     labels = {row["label"]: row for row in answer.context["both_sides"]["rows"]}
@@ -144,7 +144,7 @@ def test_rule_is_reverted_by_rest_and_in_admin(console, rule, region):
 def test_reverting_rule_asks_how_to_handle_replicas(console, rule, region, put_object, bucket):
     put_object(bucket, "other/1")
     (first,) = rule_history.rule_revisions(rule)
-    region_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
+    rule_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
     url = url_of("restore", rule.pk)
     asked = console.post(url, {"revision": first.name})
     assert "What should happen to the copies" in asked.content.decode()

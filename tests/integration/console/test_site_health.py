@@ -5,7 +5,7 @@ import pytest
 from replication.log import bucket_writes, entries, write_holds
 from replication.log.errors import ControlError
 from replication.models import AppliedActor
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.insight import topology
 from replication.regions.region_endpoints import LINKS
 from replication.regions.serving import allowed_buckets, region_requests, remote_reads
@@ -34,13 +34,13 @@ def test_health_check_needs_no_login_and_reveals_no_details(client, api, bucket)
 def test_rule_with_body_transform_cannot_read_through(bucket, region):
     steps = ({"kind": "recompress", "encoding": "zstd"},)
     with pytest.raises(ControlError, match="read-through"):
-        region_writes.save_rule(
+        rule_writes.save_rule(
             name="r", bucket="photos", region=region, transforms=steps, read_through=True
         )
 
 
 def test_link_report_updates_read_through_sources(bucket, region, monkeypatch):
-    region_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
+    rule_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
     report = topology.links_answer("eu-west-1")
     peers_answer(monkeypatch, LINKS.path, lambda _: report)
     topology.ask_links()

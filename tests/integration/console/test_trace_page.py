@@ -7,6 +7,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from replication.models import CopyJob, Delivery, Lane, ReplicationEventRecord
+from replication.regions import rule_writes
 from replication.regions.region_endpoints import TRACE
 from rs3gw.common.logs import request_ids
 from rs3gw.common.web.admin import trace_url
@@ -17,10 +18,9 @@ KEY = 'a/"<b>\u202e'
 
 @pytest.fixture
 def traced(bucket, region, put_object, monkeypatch):
-    from replication.regions import region_writes
 
     peers_answer(monkeypatch, TRACE.path, lambda *_: {"served": None})
-    region_writes.save_rule(name="out", bucket="photos", region=region, is_enabled=False)
+    rule_writes.save_rule(name="out", bucket="photos", region=region, is_enabled=False)
     put_object(bucket, KEY)
     return trace_url("photos", KEY)
 

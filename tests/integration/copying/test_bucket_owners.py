@@ -30,6 +30,7 @@ from replication.regions import (
     routing,
     rule_history,
     rule_owners,
+    rule_writes,
 )
 from replication.regions.serving import allowed_buckets, region_requests, remote_reads, source
 from rs3gw.config import services as config
@@ -60,7 +61,7 @@ def recreate_for(owner):
 
 def save_rule(name, **options):
     west = ReplicationRegion.objects.get(name=WEST)
-    return region_writes.save_rule(name=name, bucket=NAME, region=west, left=Left.KEEP, **options)
+    return rule_writes.save_rule(name=name, bucket=NAME, region=west, left=Left.KEEP, **options)
 
 
 def save_as_earlier_release(name, **changes):
@@ -120,8 +121,8 @@ def test_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
 
 def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(rule):
     put(recreate_for("bob"), "of-bob")
-    region_writes.pause_rule(rule, author="ann")
-    region_writes.resume_rule(rule, author="ann")
+    rule_writes.pause_rule(rule, author="ann")
+    rule_writes.resume_rule(rule, author="ann")
     edited = save_rule("first", destination_bucket="elsewhere")
     save_as_earlier_release("first", priority=3)
     oldest = rule_history.rule_revisions(edited)[-1].name
@@ -131,7 +132,7 @@ def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(
 
 def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule):
     recreate_for("bob")
-    region_writes.delete_rule(rule=rule)
+    rule_writes.delete_rule(rule=rule)
     new = save_rule("first", destination_bucket="elsewhere")
     with pytest.raises(ControlError, match="made for the bucket photos of alice"):
         rule_history.restore_rule(new, rule_history.rule_revisions(new)[-1].name, author="ann")
@@ -256,7 +257,7 @@ def test_config_plan_warns_about_settings_of_former_owner(rule, admin_client):
     answer = admin_client.post("/api/config/plan/", {"configuration": file}, "application/json")
     assert answer.json()["warnings"] == list(planned.warnings)
 
-    region_writes.delete_rule(rule=rule)
+    rule_writes.delete_rule(rule=rule)
     file["bandwidth"][f"bucket/{NAME}"]["bytes_per_second"] = 4096
     planned = config.plan(file)
     config.apply(planned, secret_of=str, author="ann")

@@ -6,7 +6,7 @@ from replication import tasks
 from replication.log import bucket_writes, drain
 from replication.log.core.clock_skew import refusal_message, wait_seconds
 from replication.models import Delivery
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.common import clock
 from tests.integration.copying.regions import WEST, put, texts
 
@@ -33,7 +33,7 @@ def write_ahead(west, set_clock, monkeypatch):
         tasks.drain_lane, "apply_async", lambda kwargs, **_: drain.drain(kwargs["lane_id"])
     )
     bucket = bucket_writes.create_bucket(name="photos")
-    region_writes.save_rule(bucket="photos", name="west", region=west)
+    rule_writes.save_rule(bucket="photos", name="west", region=west)
 
     def write(seconds):
         set_clock(seconds)

@@ -8,7 +8,7 @@ from replication.jobs import controls, turns
 from replication.log import bucket_writes, lanes, object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob, Lane, ReplicationEventRecord
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.copying import walk, worker
 from replication.regions.insight import canaries
 from rs3gw.storage.core.attributes import TAGGING
@@ -19,7 +19,7 @@ ALL = {f"k{number}": f"text {number}" for number in range(5)}
 
 
 def test_new_rule_backfills_objects_trimmed_from_log(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = finish("backfill:out")
     assert (job.state, job.last_error, job.sent_objects) == ("done", "", 5)
     with regions.at(WEST):
@@ -28,11 +28,11 @@ def test_new_rule_backfills_objects_trimmed_from_log(regions, west, old, finish)
 
 def test_backfill_skips_objects_already_at_destination(regions, west, old, finish):
     rule = {"name": "out", "bucket": "photos", "region": west}
-    region_writes.save_rule(**rule)
+    rule_writes.save_rule(**rule)
     finish("backfill:out")
     regions.requests.clear()
-    region_writes.save_rule(**rule, destination_bucket="photos", is_enabled=False)
-    region_writes.save_rule(**rule)
+    rule_writes.save_rule(**rule, destination_bucket="photos", is_enabled=False)
+    rule_writes.save_rule(**rule)
     job = finish("backfill:out")
     assert (job.run, job.state, job.sent_objects, job.done_objects) == (2, "done", 0, 5)
     # The bucket itself, and one sum that says that the rest is there.
@@ -47,7 +47,7 @@ def test_backfill_preserves_version_identity_tags_and_settings(regions, west, ol
     bucket_writes.put_bucket_setting(bucket=old, name="tagging", value="<Tagging/>")
     ReplicationEventRecord.objects.all().delete()
     written = index()
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     assert finish("backfill:out").state == "done"
     with regions.at(WEST):
         # A delete of what never was there has nothing to say.
@@ -65,7 +65,7 @@ def index():
 
 
 def test_verify_keeps_newer_writes_at_destination(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     with regions.at(WEST):
         put(Bucket.objects.get(name="photos"), "k1", "theirs")
@@ -81,7 +81,7 @@ def verify(finish, *, repairs=False):
 
 
 def test_verify_detects_and_repairs_object_lost_at_destination(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     with regions.at(WEST):
         ObjectVersion.objects.filter(key="k3").delete()
@@ -98,7 +98,7 @@ def test_verify_detects_and_repairs_object_lost_at_destination(regions, west, ol
 
 
 def test_repair_deletes_copy_of_object_purged_at_source(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     ObjectVersion.objects.filter(key="k4").delete()
     ReplicationEventRecord.objects.all().delete()
@@ -114,7 +114,7 @@ def test_repair_keeps_objects_from_another_source_bucket(regions, west, old, fin
     films = bucket_writes.create_bucket(name="films")
     put(films, "f", "film")
     for name in ("photos", "films"):
-        region_writes.save_rule(name=name, bucket=name, region=west, destination_bucket="all")
+        rule_writes.save_rule(name=name, bucket=name, region=west, destination_bucket="all")
         assert finish(f"backfill:{name}").state == "done"
     assert verify(finish, repairs=True).differing == 0
     with regions.at(WEST):
@@ -122,7 +122,7 @@ def test_repair_keeps_objects_from_another_source_bucket(regions, west, old, fin
 
 
 def test_repair_from_empty_source_deletes_nothing(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     ObjectVersion.objects.all().delete()
     job = verify(finish, repairs=True)
@@ -133,7 +133,7 @@ def test_repair_from_empty_source_deletes_nothing(regions, west, old, finish):
 
 def test_copy_job_saves_its_cursor_when_interrupted(regions, west, old, finish, monkeypatch):
     monkeypatch.setattr(walk, "PAGE_ROWS", 2)
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
     turns.work_on(job, seconds_max=0)
     assert (job.state, job.done_objects) == ("running", 0)
@@ -149,7 +149,7 @@ def once():
 
 
 def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
     controls.pause(job, author="olga")
     assert (job.state, job.changed_by) == ("paused", "olga")
@@ -167,7 +167,7 @@ def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
 
 def test_copy_job_waits_for_unreachable_region(regions, west, old, finish):
     regions.is_down = True
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = finish("backfill:out")
     assert (job.state, job.last_error) == ("running", "The region is down.")
     regions.is_down = False
@@ -175,7 +175,7 @@ def test_copy_job_waits_for_unreachable_region(regions, west, old, finish):
 
 
 def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     lanes.ensure_lanes()
     put(old, "missed")
@@ -190,7 +190,7 @@ def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
 
 def test_copies_are_verified_periodically(regions, west, old, finish, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     worker.begin_comparisons()
     worker.begin_comparisons()
@@ -203,7 +203,7 @@ def test_copies_are_verified_periodically(regions, west, old, finish, settings):
 def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, finish):
     put(old, "raw/1", "one")
     step = {"kind": "prefix", "from": "raw/", "to": "kept/"}
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out",
         bucket="photos",
         region=west,
@@ -221,12 +221,12 @@ def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, fi
 
 
 def test_rule_without_copies_existing_sends_only_new_objects(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=False)
+    rule_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=False)
     put(old, "later")
     assert finish("backfill:out").sent_objects == 1
     with regions.at(WEST):
         assert texts("photos") == {"later": "x"}
-    rule = region_writes.save_rule(name="out", bucket="photos", region=west, priority=2)
+    rule = rule_writes.save_rule(name="out", bucket="photos", region=west, priority=2)
     assert rule.since_hlc
-    region_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=True)
+    rule_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=True)
     assert finish("backfill:out").sent_objects == 5

@@ -5,7 +5,7 @@ import pytest
 from replication.log import drain, lanes, object_writes, registers
 from replication.log.errors import ControlError
 from replication.models import DeleteHold, Delivery, HeldDelete, Lane, ReplicationRegion
-from replication.regions import held_deletes, region_writes
+from replication.regions import held_deletes, rule_writes
 from rs3gw.common import identity
 from rs3gw.storage.models import Bucket
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
@@ -16,7 +16,7 @@ def paired(regions, west, old, finish, settings):
     """A bucket and its copy, which believes two deletes in an hour."""
     settings.RS3GW_DELETE_GUARD_COUNT = 2
     settings.RS3GW_DELETE_GUARD_PERCENT = 0
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     assert finish("backfill:out").state == "done"
     return old
 
@@ -69,7 +69,7 @@ def test_rejected_deletes_bring_the_objects_back(regions, paired):
     deliver(WEST)
     with regions.at(WEST):
         east = ReplicationRegion.objects.get(name=EAST)
-        region_writes.save_rule(name="back", bucket="photos", region=east)
+        rule_writes.save_rule(name="back", bucket="photos", region=east)
         held_deletes.reject_deletes(DeleteHold.objects.get(), author="olga")
         assert len(texts("photos")) == 5
         deliver(EAST)

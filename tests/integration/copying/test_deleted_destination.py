@@ -8,7 +8,7 @@ from replication.log import bucket_writes, event_log, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.models import BucketReplicationConfig, ReplicationEventRecord
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
@@ -29,7 +29,7 @@ def photos(regions, west, finish):
         bucket=bucket, key="b", version_id=None, name=TAGGING, value=lambda _: {"tier": "hot"}
     )
     ReplicationEventRecord.objects.all().delete()
-    region_writes.save_rule(name="dr", bucket="photos", region=west)
+    rule_writes.save_rule(name="dr", bucket="photos", region=west)
     finish("backfill:dr")
     with regions.at(WEST):
         copy = get_bucket("photos")
@@ -49,8 +49,8 @@ def run(finish):
 
 
 def test_new_rule_refills_deleted_destination(regions, west, photos, finish, run):
-    region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
-    region_writes.save_rule(name="again", bucket="photos", region=west)
+    rule_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
+    rule_writes.save_rule(name="again", bucket="photos", region=west)
     job = finish("backfill:again")
     assert (job.repaired, job.left, job.last_error) == (2, 0, "")
     assert run("backfill", rule="again").differing == 0

@@ -18,7 +18,7 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import region_writes, share_agreements
+from replication.regions import rule_writes, share_agreements
 from replication.regions.core.failover import Decision, Phase
 from replication.regions.failover import (
     actions,
@@ -108,7 +108,7 @@ def sites(regions, west):
     for site in OTHER:
         made.share(site, ["failover"])
     put(bucket_writes.create_bucket(name="photos"), "first")
-    region_writes.save_rule(name="r", bucket="photos", region=west, destination_bucket="copies")
+    rule_writes.save_rule(name="r", bucket="photos", region=west, destination_bucket="copies")
     made.work(EAST)
     made.work(WEST)
     return made
@@ -258,11 +258,11 @@ def test_invalid_failover_requests_are_rejected(sites, west, monkeypatch):
         call_command("failover", "promote", EAST, "--json")
     with pytest.raises(ControlError, match="No rule copies typo"):
         sites.promote(WEST, buckets=["typo"])
-    region_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")
+    rule_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")
     with pytest.raises(ControlError, match="is paused"):
         sites.promote(WEST)
     options = {"destination_bucket": "copies", "transforms": ({"kind": "prefix", "to": "b/"},)}
-    region_writes.save_rule(name="renames", bucket="photos", region=west, **options)
+    rule_writes.save_rule(name="renames", bucket="photos", region=west, **options)
     with pytest.raises(ControlError, match="cannot be reversed"):
         sites.promote(WEST, force=True)
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
@@ -273,7 +273,7 @@ def test_invalid_failover_requests_are_rejected(sites, west, monkeypatch):
 def copy_and_delete(sites, west, name, *, next_owner=""):
     """Copy an empty bucket to the west and delete it in the east."""
     bucket = bucket_writes.create_bucket(name=name)
-    region_writes.save_rule(name=name, bucket=name, region=west)
+    rule_writes.save_rule(name=name, bucket=name, region=west)
     sites.work(EAST)
     bucket_writes.delete_bucket(bucket=bucket)
     if next_owner:
@@ -301,7 +301,7 @@ def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
 
 def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
     bucket = bucket_writes.create_bucket(name="empty", owner="alice")
-    region_writes.save_rule(name="empty", bucket="empty", region=west)
+    rule_writes.save_rule(name="empty", bucket="empty", region=west)
     sites.work(EAST)
     sites.promote(WEST, buckets=["empty"], force=True)
     assert selectors.get_bucket("empty").writes_held_for == WEST
@@ -345,7 +345,7 @@ def test_failover_is_refused_for_bucket_with_no_replicated_data(sites, west):
     for site in OTHER:
         with sites.at(site):
             bucket_writes.create_bucket(name="other")
-    region_writes.save_rule(name="other", bucket="other", region=west)
+    rule_writes.save_rule(name="other", bucket="other", region=west)
     sites.work(WEST)
     sites.regions.is_down = True
     with pytest.raises(ControlError, match="report may be incomplete"):
@@ -423,5 +423,5 @@ def test_drill_whose_worker_was_restarted_fails(sites):
 def test_new_rule_does_not_send_other_buckets_again(sites, west):
     bucket_writes.create_bucket(name="new")
     deliver(WEST)
-    region_writes.save_rule(name="new", bucket="new", region=west)
+    rule_writes.save_rule(name="new", bucket="new", region=west)
     assert deliver(WEST) == ["applied"]

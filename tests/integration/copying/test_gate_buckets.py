@@ -11,7 +11,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import Refusal, ReplicationRegion
-from replication.regions import region_writes, share_agreements
+from replication.regions import region_writes, rule_writes, share_agreements
 from replication.regions.gate import permission
 from replication.regions.openings import services as openings
 from rs3gw.s3.core.policies import acl
@@ -45,7 +45,7 @@ def create(name, owner, **texts_by_setting):
 
 def copy_to(region, source, destination):
     row = ReplicationRegion.objects.get(name=region)
-    region_writes.save_rule(name=source, bucket=source, region=row, destination_bucket=destination)
+    rule_writes.save_rule(name=source, bucket=source, region=row, destination_bucket=destination)
 
 
 def settings_of(name):

@@ -12,7 +12,7 @@ from replication.log import bucket_writes, entries, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
-from replication.regions import held_deletes, region_writes
+from replication.regions import held_deletes, rule_writes
 from replication.regions.copying import sending
 from rs3gw.storage import blobs
 from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
@@ -57,7 +57,7 @@ def delete(version):
 
 
 def save_rule(region, **options):
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="dr", bucket="photos", region=region, destination_bucket="vault", **options
     )
 
@@ -245,15 +245,13 @@ def test_rejected_delete_marker_brings_a_locked_original_back(regions, west, set
     for key in "ab":
         put(get_bucket("photos"), key, "evidence")
     retain("photos", "GOVERNANCE")
-    region_writes.save_rule(name="dr", bucket="photos", region=west)
+    rule_writes.save_rule(name="dr", bucket="photos", region=west)
     deliver(WEST)
     for key in "ab":
         object_writes.delete_object(bucket=get_bucket("photos"), key=key)
     deliver(WEST)
     with regions.at(WEST):
-        region_writes.save_rule(
-            name="back", bucket="photos", region=ReplicationRegion.objects.get()
-        )
+        rule_writes.save_rule(name="back", bucket="photos", region=ReplicationRegion.objects.get())
         held_deletes.reject_deletes(DeleteHold.objects.get(), author="olga")
         retain("photos", "", "")
         assert deliver(EAST)[-3:] == ["applied", "applied", "parked"]

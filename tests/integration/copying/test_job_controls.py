@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from replication.log import object_writes
 from replication.management.commands import jobs
 from replication.models import CopyJob, DeleteHold
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.copying import worker
 from tests.integration.copying.regions import WEST, deliver
 
@@ -22,7 +22,7 @@ def console(client, regions):
 
 @pytest.fixture
 def rule(west, old):
-    return region_writes.save_rule(name="out", bucket="photos", region=west)
+    return rule_writes.save_rule(name="out", bucket="photos", region=west)
 
 
 def post(console, path, body=None):

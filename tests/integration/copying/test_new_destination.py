@@ -16,7 +16,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import AppliedActor, CopyJob, ReplicationEventRecord, ReplicationRegion
-from replication.regions import region_writes, replication_status, tracing
+from replication.regions import region_writes, replication_status, rule_writes, tracing
 from replication.regions.copying import copy_answers
 from replication.regions.insight import preview
 from rs3gw.common import identity, process_state
@@ -38,7 +38,7 @@ def rule(region=WEST, source="photos", **options):
     destination = ReplicationRegion.objects.get(name=region)
     options = {"left": Left.KEEP, **options}
     name = f"{source}-{region}"
-    return region_writes.save_rule(name=name, bucket=source, region=destination, **options)
+    return rule_writes.save_rule(name=name, bucket=source, region=destination, **options)
 
 
 def change(key, name, value, source="photos"):

@@ -6,7 +6,7 @@ from replication.core.filters import ReplicationFilter
 from replication.log import lanes, object_writes, paused_rules, rule_backlog
 from replication.log.errors import ControlError
 from replication.models import CopyJob, Lane, ReplicationEventRecord, RulePause
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.repair import garbage_collection
 from rs3gw.common import clock
 from tests.integration.copying.regions import WEST, deliver, put, texts
@@ -16,7 +16,7 @@ from tests.integration.copying.regions import WEST, deliver, put, texts
 def rules(regions, west, old, finish):
     """Two rules for one bucket; the copy is complete and the lanes are at the end of the log."""
     made = {
-        name: region_writes.save_rule(
+        name: rule_writes.save_rule(
             name=name,
             bucket="photos",
             region=west,
@@ -37,24 +37,24 @@ def there(regions):
 
 
 def test_paused_rule_does_not_block_other_rules(regions, old, rules):
-    region_writes.pause_rule(rules["cats"], author="olga")
+    rule_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")
     put(old, "dogs/1")
     deliver(WEST)
     assert there(regions) == {"dogs/1"}
     rules["cats"].refresh_from_db()
     assert rule_backlog.of_rules()["cats"].changes == 1
-    region_writes.resume_rule(rules["cats"], author="olga")
+    rule_writes.resume_rule(rules["cats"], author="olga")
     assert not RulePause.objects.exists()
     assert sorted(deliver(WEST)) == ["applied", "duplicate"]
     assert there(regions) == {"cats/1", "dogs/1"}
     with pytest.raises(ControlError):
-        region_writes.resume_rule(rules["cats"], author="olga")
+        rule_writes.resume_rule(rules["cats"], author="olga")
 
 
 def test_log_is_kept_for_a_paused_rule(regions, old, rules):
     garbage_collection.trim_log(before=clock.utcnow())
-    region_writes.pause_rule(rules["cats"], author="olga")
+    rule_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")
     deliver(WEST)
     garbage_collection.trim_log(before=clock.utcnow())
@@ -64,7 +64,7 @@ def test_log_is_kept_for_a_paused_rule(regions, old, rules):
 def test_paused_rule_over_outbox_limit_is_backfilled_on_resume(
     regions, old, rules, finish, settings
 ):
-    region_writes.pause_rule(rules["cats"], author="olga")
+    rule_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")
     put(old, "cats/2")
     deliver(WEST)
@@ -72,22 +72,22 @@ def test_paused_rule_over_outbox_limit_is_backfilled_on_resume(
     paused_rules.enforce_limits()
     assert paused_rules.floors() == {}
     ReplicationEventRecord.objects.all().delete()
-    region_writes.resume_rule(rules["cats"], author="olga")
+    rule_writes.resume_rule(rules["cats"], author="olga")
     assert deliver(WEST) == []
     assert finish("backfill:cats").sent_objects == 2
     assert there(regions) == {"cats/1", "cats/2"}
 
 
 def test_changes_made_while_rule_was_disabled_are_backfilled(regions, west, old, finish):
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
-    region_writes.save_rule(name="out", bucket="photos", region=west, is_enabled=False)
+    rule_writes.save_rule(name="out", bucket="photos", region=west, is_enabled=False)
     put(old, "meanwhile")
     object_writes.delete_object(bucket=old, key="k1")
     lanes.ensure_lanes()
     deliver(WEST)
     ReplicationEventRecord.objects.all().delete()
-    region_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
     assert finish("backfill:out").state == "done"
     with regions.at(WEST):
         assert sorted(texts("photos")) == ["k0", "k2", "k3", "k4", "meanwhile"]
@@ -96,6 +96,6 @@ def test_changes_made_while_rule_was_disabled_are_backfilled(regions, west, old,
 def test_rule_edit_that_does_not_widen_filter_starts_no_backfill(regions, west, rules):
     Lane.objects.update(cursor=7)
     run = CopyJob.objects.get(name="backfill:all").run
-    region_writes.save_rule(name="all", bucket="photos", region=west, compression_level=9)
+    rule_writes.save_rule(name="all", bucket="photos", region=west, compression_level=9)
     assert set(Lane.objects.values_list("cursor", flat=True)) == {7}
     assert CopyJob.objects.get(name="backfill:all").run == run

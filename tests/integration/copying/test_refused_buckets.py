@@ -30,7 +30,7 @@ from replication.models import (
     RefusedBucket,
     ReplicationEventRecord,
 )
-from replication.regions import region_writes, replication_status, resending
+from replication.regions import replication_status, resending, rule_writes
 from replication.regions.failover import reports
 from replication.regions.insight import canaries, destination_checks, rule_states
 from replication.regions.openings import selectors as incoming
@@ -53,14 +53,14 @@ def archive(regions, west, monkeypatch):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="archive", owner="alice")
     bucket = bucket_writes.create_bucket(name="archive", owner="bob")
-    region_writes.save_rule(name="archive", bucket="archive", region=west, rpo_seconds=60)
+    rule_writes.save_rule(name="archive", bucket="archive", region=west, rpo_seconds=60)
     return bucket
 
 
 @pytest.fixture
 def photos(west):
     bucket = bucket_writes.create_bucket(name="photos", owner="bob")
-    region_writes.save_rule(name="photos", bucket="photos", region=west, rpo_seconds=60)
+    rule_writes.save_rule(name="photos", bucket="photos", region=west, rpo_seconds=60)
     return bucket
 
 
@@ -123,11 +123,11 @@ def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archiv
 def test_refused_objects_arrive_after_rule_changes_destination(regions, west, old):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos", owner="alice")
-    region_writes.save_rule(name="photos", bucket="photos", region=west)
+    rule_writes.save_rule(name="photos", bucket="photos", region=west)
     work()
     assert "not opened" in state_of("photos").refusal
 
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="photos", bucket="photos", region=west, destination_bucket="copies", left="keep"
     )
     work()
@@ -264,9 +264,7 @@ def test_delete_refused_by_history_is_not_reported_as_problem(regions, photos):
         bucket_writes.put_bucket_setting(bucket=find_bucket("photos"), name="history", value=days)
     version = find_entry(photos, "p").version_id
     rule = BucketReplicationConfig.objects.get()
-    region_writes.save_rule(
-        name="photos", bucket="photos", region=rule.region, version_deletes=True
-    )
+    rule_writes.save_rule(name="photos", bucket="photos", region=rule.region, version_deletes=True)
 
     object_writes.delete_object(bucket=find_bucket("photos"), key="p", version_id=version)
     send()
@@ -284,7 +282,7 @@ def test_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, ar
     resending.watch()
     assert RefusedBucket.objects.exists()
 
-    region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
+    rule_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
     resending.watch()
 
     assert (RefusedBucket.objects.exists(), failures.failures()) == (False, [])
@@ -327,7 +325,7 @@ def pass_archive_to_carol(bucket, west):
     bucket_writes.delete_bucket(bucket=bucket)
     taken = bucket_writes.create_bucket(name="archive", owner="carol")
     options = {"destination_bucket": "of-carol", "rpo_seconds": 60}
-    region_writes.save_rule(name="of-carol", bucket="archive", region=west, **options)
+    rule_writes.save_rule(name="of-carol", bucket="archive", region=west, **options)
     return taken
 
 
@@ -385,6 +383,6 @@ def test_delete_refused_by_lock_is_skipped_when_rule_is_deleted(regions, photos)
     send()
     resending.watch()
     assert Delivery.objects.get().state == "parked"
-    region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
+    rule_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
     resending.watch()
     assert Delivery.objects.get().state == "skipped"

@@ -13,7 +13,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import CopyJob, ReplicationEventRecord
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.repair.anti_entropy.index_queries import control_root
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as configuration
@@ -324,11 +324,11 @@ def test_minio_import_sets_every_setting_that_minio_exports(photos):
 @pytest.mark.parametrize("is_rule_older", [True, False], ids=["log", "job"])
 def test_copy_gets_only_settings_declared_for_copies(regions, west, photos, finish, is_rule_older):
     if is_rule_older:
-        region_writes.save_rule(name="out", bucket="photos", region=west)
+        rule_writes.save_rule(name="out", bucket="photos", region=west)
     set_all()
     if not is_rule_older:
         ReplicationEventRecord.objects.all().delete()
-        region_writes.save_rule(name="out", bucket="photos", region=west)
+        rule_writes.save_rule(name="out", bucket="photos", region=west)
         for job in CopyJob.objects.all():
             finish(job.name)
     deliver(WEST)
@@ -340,7 +340,7 @@ def test_copy_gets_only_settings_declared_for_copies(regions, west, photos, fini
 def test_existing_destination_keeps_settings_declared_for_copies_only(regions, west, photos):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="archive")
-    region_writes.save_rule(name="out", bucket="photos", region=west, destination_bucket="archive")
+    rule_writes.save_rule(name="out", bucket="photos", region=west, destination_bucket="archive")
     put(photos, "a")
     set_all()
     deliver(WEST)

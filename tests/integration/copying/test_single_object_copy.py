@@ -6,7 +6,7 @@ from replication.core.filters import ReplicationFilter
 from replication.log import object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.copying import single_object
 from rs3gw.storage.errors import NoSuchKey
 from tests.integration.copying.regions import WEST, texts
@@ -17,7 +17,7 @@ def copy(bucket, key):
 
 
 def test_single_object_copy_ignores_rule_filter(regions, west, old, finish):
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out", bucket="photos", region=west, filter=ReplicationFilter.prefix("other/")
     )
     job = finish(copy(old, "k1"))

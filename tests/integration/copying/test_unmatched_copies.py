@@ -7,7 +7,7 @@ from replication.core.rules import Left, OnExit
 from replication.log import bucket_writes, object_writes
 from replication.log.errors import ObjectsLeave
 from replication.models import CopyJob, DeleteHold, RegisterRevision
-from replication.regions import held_deletes, region_writes
+from replication.regions import held_deletes, rule_writes
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.copying.regions import WEST, deliver, put, texts
@@ -21,7 +21,7 @@ LEAVE = f"leave:out:{WEST}:photos"
 def save(west):
     def save(wanted=None, left=None, **options):
         wanted = wanted or ReplicationFilter()
-        return region_writes.save_rule(
+        return rule_writes.save_rule(
             name="out", bucket="photos", region=west, filter=wanted, left=left, **options
         )
 

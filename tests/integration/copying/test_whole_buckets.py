@@ -13,7 +13,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import ReplicationEventRecord, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.storage.core.siblings import in_conflict
 from rs3gw.storage.models import Bucket, InlineBody, ObjectState, ObjectVersion
 from rs3gw.storage.rows import read_siblings
@@ -38,7 +38,7 @@ def photos(regions, west, request):
 
 def save_rule(region, bucket="photos", **options):
     deletes = {"delete_markers": False, "version_deletes": False}
-    region_writes.save_rule(name=bucket, bucket=bucket, region=region, **(deletes | options))
+    rule_writes.save_rule(name=bucket, bucket=bucket, region=region, **(deletes | options))
 
 
 def put_setting(name, value):

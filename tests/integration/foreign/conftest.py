@@ -7,7 +7,7 @@ from cluster import conf, selectors
 from replication.log import bucket_writes, drain, lanes, large_transfers, object_writes
 from replication.log.doorbell import Doorbell
 from replication.models import Delivery, Lane
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.region_writes import S3Options, save_s3_region
 from replication.regions.s3_endpoints import endpoint
 from rs3gw.common import clock, identity
@@ -103,7 +103,7 @@ def far(node, server, request):
     # Each test has a bucket of its own there.
     name = f"b{abs(hash(request.node.nodeid)) % 10**12}"
     made.bucket = bucket_writes.create_bucket(name=name)
-    region_writes.save_rule(name="out", bucket=name, region=region)
+    rule_writes.save_rule(name="out", bucket=name, region=region)
     return made
 
 
@@ -120,7 +120,7 @@ def connect(node):
         signing = server.provider.location or {"Ceph": "somewhere"}.get(name, "us-east-1")
         region = far.save(**{"signing_region": signing, **options})
         far.bucket = bucket_writes.create_bucket(name="photos")
-        region_writes.save_rule(name="out", bucket="photos", region=region)
+        rule_writes.save_rule(name="out", bucket="photos", region=region)
         return far
 
     yield connect_to

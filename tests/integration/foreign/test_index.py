@@ -18,7 +18,7 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import held_deletes, region_writes
+from replication.regions import held_deletes, rule_writes
 from replication.regions.copying import walk, worker
 from replication.regions.insight import canaries
 from replication.regions.s3_endpoints import buckets, index
@@ -128,7 +128,7 @@ def test_replicas_from_another_source_bucket_are_kept(copied):
     name = copied.bucket.name
     copied.bucket = bucket_writes.create_bucket(name=f"{name}-more")
     region = ReplicationRegion.objects.get(name="far")
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="more", bucket=copied.bucket.name, region=region, destination_bucket=name
     )
     copied.put("film", b"old")
@@ -158,7 +158,7 @@ def test_repair_deletes_replica_after_tombstone_expired(copied):
 
 def test_archive_retaining_deleted_objects_verifies_as_equal(copied):
     region = ReplicationRegion.objects.get(name="far")
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out", bucket=copied.bucket.name, region=region, delete_markers=False
     )
     forget("b")
@@ -193,7 +193,7 @@ def test_renamed_and_transformed_replicas_are_matched_to_source(copied, asked):
         {"kind": "recompress", "encoding": "gzip"},
     )
     other = f"{copied.bucket.name}-copy"
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out",
         bucket=copied.bucket.name,
         region=ReplicationRegion.objects.get(name="far"),
@@ -265,7 +265,7 @@ def test_command_verifies_and_repairs_s3_region(copied, monkeypatch):
 def edit(far, wanted, left=None, **options):
     region = ReplicationRegion.objects.get(name="far")
     name = far.bucket.name
-    region_writes.save_rule(
+    rule_writes.save_rule(
         name="out", bucket=name, region=region, filter=wanted, left=left, **options
     )
 

@@ -7,7 +7,7 @@ import pytest
 
 from replication.log import bucket_writes, object_writes, operator_actions
 from replication.models import BucketReplicationConfig
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.core.s3_endpoint import IDENTITY_NAME, parse_identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, selectors
@@ -16,7 +16,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 
 def rule(far, **options):
     region = BucketReplicationConfig.objects.get(name="out").region
-    region_writes.save_rule(name="out", bucket=far.bucket.name, region=region, **options)
+    rule_writes.save_rule(name="out", bucket=far.bucket.name, region=region, **options)
 
 
 def test_object_arrives_with_its_headers_metadata_and_tags(far):
@@ -168,7 +168,7 @@ def test_deleting_or_recreating_bucket_keeps_remote_objects(versioned):
     """Finds: old changes of a bucket that are read as if they were about its successor."""
     far = versioned
     rule = {"name": "out", "bucket": far.bucket.name, "region": far.save()}
-    region_writes.save_rule(**rule, version_deletes=False)
+    rule_writes.save_rule(**rule, version_deletes=False)
     versions = {key: far.put(key).version_id for key in ("a", "b")}
     far.send()
     for key, version_id in versions.items():
@@ -179,7 +179,7 @@ def test_deleting_or_recreating_bucket_keeps_remote_objects(versioned):
 
     far.bucket = bucket_writes.create_bucket(name=far.bucket.name)
     # The log is read again from its beginning.
-    region_writes.save_rule(**rule, version_deletes=False, forwards=True)
+    rule_writes.save_rule(**rule, version_deletes=False, forwards=True)
     far.put("a", b"new")
     far.send()
     assert (far.read("a"), far.read("b")) == (b"new", b"x")

@@ -7,7 +7,7 @@ from django.db import connection
 
 from replication.log import object_writes
 from replication.models import Delivery, ForeignUpload, PeerLink
-from replication.regions import region_writes
+from replication.regions import rule_writes
 from replication.regions.core import s3_endpoint as core
 from rs3gw.common import clock
 from tests.integration.foreign.standins import Provider
@@ -68,7 +68,7 @@ def test_large_and_transformed_uploads_are_verified(connect, monkeypatch, kind):
     else:
         gzip = [{"kind": "recompress", "encoding": "gzip"}]
         region = far.save()
-        region_writes.save_rule(name="out", bucket="photos", region=region, transforms=gzip)
+        rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=gzip)
         far.put("k", b"hello" * 9)
     far.server.damage = flipped
     far.send()

@@ -12,7 +12,7 @@ from replication.log.errors import ControlError
 from replication.log.throttling import Meter
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, Lane, LaneState
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from replication.regions.copying import sending as job_sending
 from rs3gw.common import clock
 from rs3gw.common.environment.broker_url import PIPES, redis_program
@@ -44,7 +44,7 @@ def lane(bucket):
 def rule(lane):
     def save(**options):
         eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"])
-        row = region_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu, **options)
+        row = rule_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu, **options)
         return row.to_rule()
 
     return save

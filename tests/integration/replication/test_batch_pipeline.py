@@ -7,7 +7,7 @@ from replication.log import drain, event_log, lanes, throttling
 from replication.log.core.envelope import ItemResult
 from replication.log.core.pacing import Window
 from replication.models import Delivery, Lane
-from replication.regions import region_writes, routing
+from replication.regions import region_writes, routing, rule_writes
 
 pytestmark = pytest.mark.usefixtures("one_shard")
 BATCH_EVENTS, WHOLE_BATCH_EVENTS = 2, 500
@@ -50,7 +50,7 @@ def member(region, bucket, monkeypatch):
     share = BATCH_EVENTS / WHOLE_BATCH_EVENTS
     monkeypatch.setattr(drain.deliveries, "window", lambda _: Window(share=share))
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
-    region_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
+    rule_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
     lanes.ensure_lanes()
     for number in range(5):
         region.put(bucket, f"k{number}")

@@ -12,7 +12,7 @@ from replication.log import doorbell, drain, lanes, links
 from replication.log.core.envelope import EVENTS_MAX, ItemResult
 from replication.log.transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState
-from replication.regions import region_writes, routing
+from replication.regions import region_writes, routing, rule_writes
 from rs3gw.common import clock, process_state
 from tests.integration.replication.test_bandwidth import Clock
 
@@ -40,7 +40,7 @@ def taker(bucket, monkeypatch):
     made = Taker()
     monkeypatch.setattr(routing, "connect_to", lambda _: made)
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
-    region_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
+    rule_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
     lanes.ensure_lanes()
     return made
 

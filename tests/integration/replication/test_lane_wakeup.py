@@ -6,7 +6,7 @@ import pytest
 
 from replication.log import lanes
 from replication.models import Eviction, Lane, LaneState
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.common import clock, identity
 
 pytestmark = pytest.mark.usefixtures("one_shard")
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("one_shard")
 def grown(region, bucket):
     """Return a lane to another region for which something new was written."""
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
-    region_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
+    rule_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
     lanes.ensure_lanes()
     region.put(bucket, "one")
     return Lane.objects.get(destination="eu")

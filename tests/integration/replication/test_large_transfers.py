@@ -15,7 +15,7 @@ from replication.log.core.envelope import ItemResult
 from replication.log.core.traffic_classes import Traffic
 from replication.log.throttling import meter
 from replication.models import Delivery, DeliveryState, Lane
-from replication.regions import region_writes, routing
+from replication.regions import region_writes, routing, rule_writes
 from replication.repair import garbage_collection
 from rs3gw.common import clock, process_state, stopping
 
@@ -56,7 +56,7 @@ def taker(bucket, monkeypatch):
 
 def save_rule(name=RULE, bucket="photos", **options):
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"])
-    return region_writes.save_rule(name=name, bucket=bucket, region=eu, **options).to_rule()
+    return rule_writes.save_rule(name=name, bucket=bucket, region=eu, **options).to_rule()
 
 
 def drain_all():

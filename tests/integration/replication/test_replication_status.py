@@ -15,7 +15,7 @@ from replication.models import (
     ReplicationRegion,
     ToldArrival,
 )
-from replication.regions import region_writes, replication_status
+from replication.regions import region_writes, replication_status, rule_writes
 from replication.regions.core.replication_status import ArrivalStatus, Progress, report_to_json
 from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
@@ -38,7 +38,7 @@ def photos(region, settings):
 
 def add_rule(region_name, **options):
     to = ReplicationRegion.objects.get(name=region_name)
-    region_writes.save_rule(name=f"to-{region_name}", bucket="photos", region=to, **options)
+    rule_writes.save_rule(name=f"to-{region_name}", bucket="photos", region=to, **options)
     lanes.ensure_lanes()
 
 

@@ -14,7 +14,7 @@ from replication.log.core.envelope import decode_batch, encode_results
 from replication.log.event_log import read_after
 from replication.log.member_endpoints import WANTED_BODIES
 from replication.models import ReplicationRegion
-from replication.regions import region_writes, routing
+from replication.regions import region_writes, routing, rule_writes
 from replication.regions.region_sender import RegionSender
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, selectors
@@ -207,8 +207,6 @@ def test_object_is_sent_once_its_tags_match(link, region, bucket):
 
 def test_second_destination_bucket_in_same_region_is_rejected(region, bucket):
     there = ReplicationRegion.objects.create(name=THERE)
-    region_writes.save_rule(name="a", bucket="photos", region=there)
+    rule_writes.save_rule(name="a", bucket="photos", region=there)
     with pytest.raises(region_writes.ControlError, match="the rule a already"):
-        region_writes.save_rule(
-            name="b", bucket="photos", region=there, destination_bucket="copies"
-        )
+        rule_writes.save_rule(name="b", bucket="photos", region=there, destination_bucket="copies")

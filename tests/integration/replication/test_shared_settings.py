@@ -16,6 +16,7 @@ from replication.regions import (
     pairing_keys,
     region_writes,
     routing,
+    rule_writes,
     secrets_between_regions,
     share_agreements,
 )
@@ -143,7 +144,7 @@ def test_shared_region_and_rule_apply_until_sharing_ends(west):
 
     # A change here is one there, under the name that it has there.
     west.hears()
-    region_writes.pause_rule(rule, author="olga")
+    rule_writes.pause_rule(rule, author="olga")
     save_s3_region(name="archive", endpoints=["https://127.0.0.9:9"], options=S3Options())
     heard = west.hears()
     assert heard[f"shared:{THERE}", "rule/keep"]["is_paused"] is True
@@ -193,7 +194,7 @@ def test_name_clash_keeps_local_setting_and_is_reported(west):
 
     # A region that is deleted there keeps the rules that were made here, switched off.
     archive = ReplicationRegion.objects.get(name="archive")
-    region_writes.save_rule(name="mine", bucket="logs", region=archive)
+    rule_writes.save_rule(name="mine", bucket="logs", region=archive)
     assert west.write("region", "archive", None) == "applied"
     assert BucketReplicationConfig.objects.get().name == "mine"
     assert not ReplicationRegion.objects.get(name="archive").is_enabled
@@ -201,7 +202,7 @@ def test_name_clash_keeps_local_setting_and_is_reported(west):
 
 def test_paired_region_can_change_only_shared_settings(west):
     archive = save_own()
-    region_writes.save_rule(name="mine", bucket="photos", region=archive)
+    rule_writes.save_rule(name="mine", bucket="photos", region=archive)
     west.hears()
     share(west, "regions", "rules")
     heard = west.hears()

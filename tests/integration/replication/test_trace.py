@@ -13,7 +13,7 @@ from cluster import conf
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.log import bucket_writes, lanes
 from replication.models import Lane
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from replication.regions.region_endpoints import TRACE
 from replication.regions.tracing import TraceQuery, entry_of, served_of
 from rs3gw.common import clock, process_state
@@ -31,7 +31,7 @@ def photos(region, settings):
     west = region_writes.save_region(
         name="eu-west-1", endpoints=["127.0.0.1:1"], pairing_key=PAIRING_KEY
     )
-    region_writes.save_rule(name="to-west", bucket="photos", region=west)
+    rule_writes.save_rule(name="to-west", bucket="photos", region=west)
     lanes.ensure_lanes()
     process_state.reset()
     return bucket

@@ -19,7 +19,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import earlier_rules, grant_rows, region_writes
+from replication.regions import earlier_rules, grant_rows, region_writes, rule_writes
 from replication.regions.grants import services
 from replication.regions.s3_endpoints import endpoint
 from replication.regions.tasks import share_grants
@@ -110,7 +110,7 @@ def read(client):
 
 def admins_rule(region="eu", **options):
     row = ReplicationRegion.objects.get(name=region)
-    return region_writes.save_rule(**{"name": "by-admin", "bucket": "app"} | options, region=row)
+    return rule_writes.save_rule(**{"name": "by-admin", "bucket": "app"} | options, region=row)
 
 
 def stored_rules():
@@ -362,7 +362,7 @@ def test_upgrade_check_reports_rules_that_are_no_longer_allowed(alice):
     save_like_an_earlier_release(destination="cold")
     [check] = upgrade_rules.checks()
     assert "storage class" in check.advice and not grant_rows.grants()
-    region_writes.pause_rule(BucketReplicationConfig.objects.get(), author="")
+    rule_writes.pause_rule(BucketReplicationConfig.objects.get(), author="")
 
     save_like_an_earlier_release("app:second", "eu")
     alice.delete_bucket(Bucket="app")

@@ -7,7 +7,7 @@ from replication.core.filters import ReplicationFilter
 from replication.log import bucket_writes
 from replication.log.doorbell import Doorbell
 from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
-from replication.regions import region_writes
+from replication.regions import region_writes, rule_writes
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views
@@ -120,7 +120,7 @@ def test_v1_schema_rule_is_returned_as_v1(s3):
 def test_admin_only_rule_options_survive_get_and_put(s3):
     region = add_region("ap-south-1")
     native = {"compression": False, "bandwidth_bytes_per_second": 5000, "rpo_seconds": 90}
-    region_writes.save_rule(name="by-hand", bucket="photos", region=region, **native)
+    rule_writes.save_rule(name="by-hand", bucket="photos", region=region, **native)
     configuration = read(s3)
     shown = configuration["Rules"][0]
     assert shown["ID"] == "by-hand"
@@ -140,7 +140,7 @@ def test_filter_not_expressible_in_xml_survives_get_and_put(s3):
     parts = [ReplicationFilter.prefix("a/"), ReplicationFilter.prefix("b/")]
     wanted = ReplicationFilter.and_([ReplicationFilter.prefix("a/x"), *parts])
     region = BucketReplicationConfig._meta.get_field("region").related_model.objects.get()
-    region_writes.save_rule(name="odd", bucket="photos", region=region, filter=wanted)
+    rule_writes.save_rule(name="odd", bucket="photos", region=region, filter=wanted)
     shown = read(s3)["Rules"][0]
     assert shown["Filter"] == {"Prefix": "a/x"}
     put(s3, shown | {"Priority": 3})
@@ -152,7 +152,7 @@ def test_admin_change_appears_in_get_bucket_replication(s3):
     put(s3, FULL)
     row = BucketReplicationConfig.objects.select_related("region").get()
     options = {"priority": 9, "rpo_seconds": 60, "filter": ReplicationFilter.prefix("b/")}
-    region_writes.save_rule(name=row.name, bucket="photos", region=row.region, **options)
+    rule_writes.save_rule(name=row.name, bucket="photos", region=row.region, **options)
     shown = read(s3)["Rules"][0]
     assert (shown["ID"], shown["Priority"], shown["Filter"]) == ("full", 9, {"Prefix": "b/"})
     assert shown["Destination"]["Metrics"]["EventThreshold"]["Minutes"] == 1
@@ -244,6 +244,6 @@ def test_versioning_cannot_be_suspended_while_rules_exist(s3):
 
 def test_rule_on_unversioned_bucket_does_not_block_versioning_changes(s3):
     bucket_writes.create_bucket(name="plain")
-    region_writes.save_rule(name="plain", bucket="plain", region=ReplicationRegion.objects.get())
+    rule_writes.save_rule(name="plain", bucket="plain", region=ReplicationRegion.objects.get())
     for status in ("Suspended", "Enabled"):
         s3.put_bucket_versioning(Bucket="plain", VersioningConfiguration={"Status": status})
