@@ -8,7 +8,7 @@ from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster.core import protocol
+from cluster.core import protocol_versions
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
     LABEL_COMMIT,
@@ -18,7 +18,7 @@ from cluster.core.node import (
     LABEL_SETTINGS,
     LABEL_TLS,
 )
-from cluster.core.shared_settings import to_label
+from cluster.core.region_wide_settings import to_label
 from cluster.request_signing import body_sha256
 from rs3gw.common import identity, process_state
 from rs3gw.common.build_info import commit
@@ -112,8 +112,8 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:
         labels[LABEL_SECRETS] = keys.label
-    if protocol.advertised():
-        labels[LABEL_PROTOCOL] = protocol.advertised()
+    if protocol_versions.advertised():
+        labels[LABEL_PROTOCOL] = protocol_versions.advertised()
     if commit():
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (

@@ -6,7 +6,7 @@ from enum import StrEnum
 from django.db import models
 
 from cluster.core.node import Lifecycle, Liveness
-from cluster.core.tokens import TokenState
+from cluster.core.token_states import TokenState
 
 
 def _choices(states: Iterable[StrEnum]) -> list[tuple[str, str]]:

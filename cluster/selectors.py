@@ -10,7 +10,7 @@ from django.core.signals import setting_changed
 from django.dispatch import receiver
 
 from cluster import conf, signing_keys
-from cluster.core import shared_settings
+from cluster.core import region_wide_settings
 from cluster.core.electorate import Electorate
 from cluster.core.membership import Facts, MemberRecord, Membership, Status
 from cluster.core.node import (
@@ -25,7 +25,7 @@ from cluster.core.node import (
     health_of,
     project,
 )
-from cluster.core.removal import Removal, Removals
+from cluster.core.removed_nodes import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
 from rs3gw.common import clock, confirmation, database, identity, process_state, shared_state
 from rs3gw.common.prepared_query import prepared
@@ -274,8 +274,8 @@ def nodes_without(feature: str) -> list[str]:
 def differing_settings() -> dict[str, dict[str, list[str]]]:
     """Return settings that should be the same on all nodes but are not, by value and node."""
     labels = {node.node_id: node.metadata.get(LABEL_SETTINGS, "") for node in snapshot().members}
-    return shared_settings.differences(
-        {node_id: shared_settings.from_label(text) for node_id, text in labels.items()}
+    return region_wide_settings.differences(
+        {node_id: region_wide_settings.from_label(text) for node_id, text in labels.items()}
     )
 
 

@@ -6,7 +6,7 @@ Before the first rotation the table is empty, and RS3GW_CLUSTER_SECRET signs.
 from django.db.models import Exists
 
 from cluster import conf
-from cluster.core.secret_rotation import ClusterSecret, signing, use_of
+from cluster.core.signing_secrets import ClusterSecret, signing, use_of
 from cluster.models import ClusterSecret as Row
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox

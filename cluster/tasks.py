@@ -4,7 +4,7 @@ import random
 
 from django.conf import settings
 
-from cluster.services import ticks
+from cluster.services import heartbeat_and_gossip
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 
@@ -19,7 +19,7 @@ _rng = random.Random()
 )
 def heartbeat(**_: object) -> None:
     """Send heartbeats to the other nodes, and detect failed ones."""
-    ticks.heartbeat_tick(clock.monotonic())
+    heartbeat_and_gossip.heartbeat_tick(clock.monotonic())
 
 
 @background_task(
@@ -32,4 +32,4 @@ def heartbeat(**_: object) -> None:
 )
 def gossip(**_: object) -> None:
     """Exchange the list of members with other nodes."""
-    ticks.gossip_tick(clock.monotonic(), _rng)
+    heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)

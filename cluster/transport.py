@@ -18,7 +18,7 @@ from http import HTTPStatus
 
 from cluster import conf, connections
 from cluster.connections import pool
-from cluster.core import protocol
+from cluster.core import protocol_versions as protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign

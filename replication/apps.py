@@ -9,7 +9,8 @@ class ReplicationConfig(AppConfig):
     verbose_name = "Replication"
 
     def ready(self) -> None:
-        from replication.regions import earlier_rules, rule_owners
+        from replication.regions import rule_owners
+        from replication.regions.grants import earlier_rules
         from replication.repair.anti_entropy import triggers
 
         post_migrate.connect(triggers.install, sender=self)

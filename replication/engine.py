@@ -1,5 +1,5 @@
 """The replication engine, under the name that released programs import."""
 
-from replication.log.engine import ReplicationEngine
+from replication.log.writes.write_modes import ReplicationEngine
 
 __all__ = ["ReplicationEngine"]

@@ -7,13 +7,17 @@ from django.conf import settings
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left
-from replication.log import bandwidth, selectors
-from replication.log.bandwidth import NodeBandwidth
 from replication.log.errors import ControlError
+from replication.log.status import selectors
+from replication.log.writes import bandwidth_limits
+from replication.log.writes.bandwidth_limits import NodeBandwidth
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions import conflicts, destinations, region_writes, rule_writes
-from rs3gw.storage.core.resolution import ConflictResolution
+from replication.regions import destinations
+from replication.regions.conflicts import resolving
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from rs3gw.storage.core.conflict_winner import ConflictResolution
 from rs3gw.storage.selectors import find_bucket, get_bucket
 
 
@@ -87,7 +91,7 @@ class AdvancedReplicationManager:
         Raises:
             ControlError: The limit is invalid.
         """
-        bandwidth.save_limit(scope="node", bytes_per_second=bytes_per_second, author=author)
+        bandwidth_limits.save_limit(scope="node", bytes_per_second=bytes_per_second, author=author)
 
     def get_bandwidth_tracker(self) -> NodeBandwidth:
         return NodeBandwidth()
@@ -99,6 +103,6 @@ def _resolve_conflicts(name: str, config: BucketReplicationConfig, author: str) 
     bucket = find_bucket(name)
     if bucket is None and kind == ConflictResolution.LAST_WRITE_WINS:
         return
-    conflicts.save_strategy(
+    resolving.save_strategy(
         bucket=bucket or get_bucket(name), kind=str(kind), resolver=resolver, author=author
     )

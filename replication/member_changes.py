@@ -3,21 +3,16 @@
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
 from cluster.services import joining
-from replication.log import (
-    lanes,
-    links,
-    selectors,
-)
-from replication.regions import (
-    replication_status,
-)
+from replication.log.sending import lanes, link_breakers
+from replication.log.status import selectors
+from replication.regions.sync_status import version_status
 from replication.repair import eviction, read_repair, writer_ids
-from replication.repair.healing.worker import request_round
+from replication.repair.healing.healing_jobs import request_round
 from rs3gw.common import identity
 
 
 def renew_writer_id() -> None:
-    replication_status.store_own_progress()
+    version_status.store_own_progress()
     writer_ids.renew_actor()
 
 
@@ -25,13 +20,13 @@ def on_state_changed(node_id: str, new: str) -> None:
     eviction.note_removal(node_id)
     lanes.ensure_lanes()
     if new == NodeState.ACTIVE:
-        links.member_returned(node_id)
+        link_breakers.member_returned(node_id)
         lanes.wake_lanes(node_id)
         if node_id == identity.load().node_id:
             # It may have a new disk without any bodies.
             request_round()
     elif new == NodeState.FAILED:
-        links.member_failed(node_id)
+        link_breakers.member_failed(node_id)
 
 
 def frontiers_for_gossip() -> dict[str, int]:
@@ -44,7 +39,7 @@ def save_frontiers_from_gossip(node_id: str, section: object) -> None:
     If it has applied more of this node's changes than this node has, an old copy of this node's
     data was restored while no other node could be asked.
     """
-    links.on_member_message(node_id)
+    link_breakers.on_member_message(node_id)
     node = cluster_selectors.member(node_id)
     # If this disk's writer is missing, the report is about an earlier disk.
     if not isinstance(section, dict) or node is None or str(node.actor) not in section:

@@ -7,8 +7,8 @@ from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission
-from replication.regions.insight import freshness
-from replication.regions.serving import allowed_buckets, source
+from replication.regions.serving import allowed_buckets, read_answers
+from replication.regions.sync_status import freshness
 from replication.repair import peer_views as repair
 
 urlpatterns = [
@@ -23,6 +23,11 @@ urlpatterns = [
     *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
     *routes(regions.canary, regions.trace, permission.answer),
     *routes(freshness.for_region, freshness.for_member),
-    *routes(allowed_buckets.from_region, allowed_buckets.from_member, source.entry, source.piece),
+    *routes(
+        allowed_buckets.from_region,
+        allowed_buckets.from_member,
+        read_answers.entry,
+        read_answers.piece,
+    ),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
 ]

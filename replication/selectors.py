@@ -1,5 +1,5 @@
 """Figures of replication, under the name that released programs import."""
 
-from replication.log.selectors import replication_stats
+from replication.log.status.selectors import replication_stats
 
 __all__ = ["replication_stats"]

@@ -1,5 +1,5 @@
 """Bandwidth limits, under the name that released programs import."""
 
-from replication.log.bandwidth import lift_limit, save_limit
+from replication.log.writes.bandwidth_limits import lift_limit, save_limit
 
 __all__ = ["lift_limit", "save_limit"]

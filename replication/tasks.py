@@ -6,20 +6,13 @@ from datetime import timedelta
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from replication.log import (
-    bucket_state,
-    drain,
-    early_changes,
-    lanes,
-    large_transfers,
-    links,
-    multipart_uploads,
-    notification_hooks,
-)
-from replication.log.doorbell import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
-from replication.repair import eviction, garbage_collection
-from replication.repair.anti_entropy import comparisons, gaps, index_sums
-from replication.repair.healing.worker import heal_round, scrub_round
+from replication.log import bucket_state, notification_hooks
+from replication.log.sending import clock_skew_retries, drain, lanes, large_transfers, link_breakers
+from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
+from replication.log.writes import multipart_uploads
+from replication.repair import eviction, log_and_tombstone_cleanup
+from replication.repair.anti_entropy import comparison_jobs, gaps, index_sums
+from replication.repair.healing.healing_jobs import heal_round, scrub_round
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.steps import run_steps
@@ -51,7 +44,7 @@ def send_stream(*, lane_id: int, stream: str, **_: object) -> None:
 def sweep(**_: object) -> bool:
     """Start to send waiting changes and notifications, and apply postponed changes."""
     has_work = run_steps(
-        _update_lanes, notification_hooks.wake, early_changes.release_due, _start_lanes
+        _update_lanes, notification_hooks.wake, clock_skew_retries.release_due, _start_lanes
     )
     return not any(has_work)
 
@@ -60,7 +53,7 @@ def _update_lanes() -> None:
     lanes.free_abandoned_lanes()
     cluster_selectors.read()
     lanes.ensure_lanes()
-    links.ensure_rows()
+    link_breakers.ensure_rows()
 
 
 def _start_lanes() -> bool:
@@ -82,7 +75,10 @@ def _start_lanes() -> bool:
 def trim_log(**_: object) -> None:
     """Give up destinations that are too far behind, and delete delivered changes from the log."""
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
-    run_steps(garbage_collection.enforce_limits, lambda: garbage_collection.trim_log(before=before))
+    run_steps(
+        log_and_tombstone_cleanup.enforce_limits,
+        lambda: log_and_tombstone_cleanup.trim_log(before=before),
+    )
 
 
 @background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))
@@ -118,10 +114,10 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
         by_schedule: Only request the regular comparison; the next run without it does the work.
     """
     if by_schedule:
-        comparisons.start_by_schedule(random.Random())
+        comparison_jobs.start_by_schedule(random.Random())
         return False
-    comparisons.work()
-    return not comparisons.open_comparisons().exists()
+    comparison_jobs.work()
+    return not comparison_jobs.open_comparisons().exists()
 
 
 @background_task("replication.tasks.sum_index", Every(10.0, "sum-index"), runs_unconfirmed=True)
@@ -133,13 +129,13 @@ def sum_index(**_: object) -> bool:
 @background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
 def delete_old_tombstones(**_: object) -> None:
     """Give hidden buckets their names back, and remove old records of deletes."""
-    run_steps(bucket_state.restore_displaced_buckets, garbage_collection.forget_tombstones)
+    run_steps(bucket_state.restore_displaced_buckets, log_and_tombstone_cleanup.forget_tombstones)
 
 
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
 def delete_obsolete_rows(**_: object) -> None:
     """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
-    garbage_collection.tidy()
+    log_and_tombstone_cleanup.tidy()
 
 
 @background_task(

@@ -3,30 +3,25 @@
 from rest_framework.routers import SimpleRouter
 
 from replication.log.api import bandwidth, failures, lanes, links
-from replication.regions.api import (
-    conflicts,
-    grants,
-    held_deletes,
-    imports,
-    insight,
-    jobs,
-    node_removal,
-    openings,
-    pairing,
-    regions,
-    rule_preview,
-    rules,
-    trace,
-)
-from replication.regions.api import node_removal as api_node_removal
+from replication.regions.conflicts import api as conflicts
+from replication.regions.connections.api import pairing, regions
+from replication.regions.copying import api as jobs
+from replication.regions.delete_guard import api as held_deletes
 from replication.regions.failover import api as failover
+from replication.regions.grants import api as grants
+from replication.regions.importing import api as imports
+from replication.regions.openings import api as openings
+from replication.regions.outages import api as outages
+from replication.regions.rules.api import preview_view, rule_views
+from replication.regions.sync_status import api as sync_status
+from replication.regions.tracing import api as trace
 from replication.repair.api import comparisons, evictions, healing
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_paths import api_path
 
 router = SimpleRouter()
 router.trailing_slash = "/?"
 router.register("regions", regions.RegionViewSet, basename="region")
-router.register("rules", rules.RuleViewSet, basename="rule")
+router.register("rules", rule_views.RuleViewSet, basename="rule")
 router.register("lanes", lanes.LaneViewSet, basename="lane")
 router.register("deliveries", lanes.DeliveryViewSet, basename="delivery")
 router.register("events", lanes.EventViewSet, basename="event")
@@ -43,7 +38,7 @@ urlpatterns = [
     api_path("cluster/healing", healing.HealingView.as_view(), name="healing"),
     api_path(
         "cluster/nodes/<str:node_id>/effects",
-        node_removal.EffectsView.as_view(),
+        outages.EffectsView.as_view(),
         name="node-effects",
     ),
     api_path("cluster/placement", healing.PlacementView.as_view(), name="placement"),
@@ -60,14 +55,14 @@ urlpatterns = [
     api_path("regions/<str:name>/remove", regions.RemoveRegionView.as_view(), name="region-remove"),
     api_path("regions/<str:name>/key", pairing.KeyView.as_view(), name="region-key"),
     api_path("regions/<str:name>/shares", pairing.SharesView.as_view(), name="region-shares"),
-    api_path("rules/preview", rule_preview.RulePreviewView.as_view(), name="rule-preview"),
+    api_path("rules/preview", preview_view.RulePreviewView.as_view(), name="rule-preview"),
     api_path(
-        "rules/<str:name>/revisions", rules.RuleRevisionsView.as_view(), name="rule-revisions"
+        "rules/<str:name>/revisions", rule_views.RuleRevisionsView.as_view(), name="rule-revisions"
     ),
-    api_path("rules/<str:name>/restore", rules.RuleRestoreView.as_view(), name="rule-restore"),
-    api_path("cluster/sync", insight.SyncView.as_view(), name="cluster-sync"),
-    api_path("topology", insight.TopologyView.as_view(), name="topology"),
-    api_path("outage", api_node_removal.OutageView.as_view(), name="outage"),
+    api_path("rules/<str:name>/restore", rule_views.RuleRestoreView.as_view(), name="rule-restore"),
+    api_path("cluster/sync", sync_status.SyncView.as_view(), name="cluster-sync"),
+    api_path("topology", sync_status.TopologyView.as_view(), name="topology"),
+    api_path("outage", outages.OutageView.as_view(), name="outage"),
     api_path("trace", trace.TraceView.as_view(), name="trace"),
     api_path("trace/copy", trace.CopyView.as_view(), name="trace-copy"),
     api_path("failures", failures.FailuresView.as_view(), name="failures"),

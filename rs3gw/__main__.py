@@ -42,7 +42,7 @@ def main() -> None:
     sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
     from django.core.management import execute_from_command_line
 
-    from rs3gw.audit.commands import logged, system_user
+    from rs3gw.audit.command_recording import logged, system_user
 
     # Django's `changepassword` asks for this name too.
     os.environ.setdefault("LOGNAME", system_user())

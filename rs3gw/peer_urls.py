@@ -3,15 +3,18 @@
 from django.urls import include, path
 
 from cluster.peer.serving import routes
-from rs3gw.console import task_list
-from rs3gw.notifications import peers
-from rs3gw.s3.sts import history as sessions
+from rs3gw.monitoring import task_list
+from rs3gw.notifications import queue_sync
+from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.tiers import members
-from rs3gw.usage import history
+from rs3gw.usage import daily_usage
 
 urlpatterns = [
     path("_cluster/", include("cluster.peer.urls")),
     path("_cluster/", include("replication.peer_urls")),
-    path("_cluster/", include(routes(peers.answer, members.answer_peer, sessions.answer_peer))),
-    path("_cluster/", include(routes(history.answer_peer, task_list.answer_peer))),
+    path(
+        "_cluster/",
+        include(routes(queue_sync.answer, members.answer_peer, issued_sessions.answer_peer)),
+    ),
+    path("_cluster/", include(routes(daily_usage.answer_peer, task_list.answer_peer))),
 ]

@@ -4,7 +4,7 @@ from django.contrib import admin
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from rs3gw.console import health, metrics_view, site_health
+from rs3gw.monitoring import health_checks, metrics_view, site_health
 
 admin.autodiscover()
 
@@ -15,7 +15,7 @@ urlpatterns = [
     path("admin/", admin.site.urls),
     path("admin", RedirectView.as_view(pattern_name="admin:index")),
     path("api/cluster/", include("cluster.api.urls")),
-    path("api/", include("rs3gw.console.api.urls")),
+    path("api/", include("rs3gw.api.urls")),
     path("api/", include("replication.urls")),
     path("api/", include("rs3gw.alerts.api.urls")),
     path("api/", include("rs3gw.notifications.api")),
@@ -30,10 +30,10 @@ urlpatterns = [
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
     re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),
     # For `mc ready`, and load balancers that were set up for MinIO.
-    path("minio/health/live", health.live),
-    re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health.ready),
-    re_path(r"^healthz/live/?$", health.live, name="live"),
-    re_path(r"^healthz/ready/?$", health.ready, name="ready"),
+    path("minio/health/live", health_checks.live),
+    re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health_checks.ready),
+    re_path(r"^healthz/live/?$", health_checks.live, name="live"),
+    re_path(r"^healthz/ready/?$", health_checks.ready, name="ready"),
     re_path(r"^healthz/region/?$", site_health.check),
     re_path(r"^healthz/buckets/(?P<name>[^/]+)/?$", site_health.check),
 ]

@@ -14,63 +14,49 @@ from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
     disk_space,
     hooks,
+    join_tokens,
     reachability,
     removal,
     secret_rotation,
     token_admission,
-    tokens,
 )
 from replication import member_changes
 from replication.core.rules import Rule
-from replication.jobs import registers as job_registers
+from replication.jobs import job_registers
 from replication.jobs.turns import Kind, kinds
-from replication.log import (
-    applier,
-    backfill,
-    drain,
-    link_reports,
-    moved_bodies,
-    notification_hooks,
-    progress,
-    region_hooks,
-    registers,
-    routes,
-)
+from replication.log import moved_bodies, notification_hooks, region_hooks, registers
+from replication.log.receiving import applier, backfill
+from replication.log.sending import drain, lane_routes
+from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
-from replication.regions import (
-    applied_registers,
-    grant_rows,
-    pairing,
-    pairing_keys,
-    replication_status,
-    routing,
-    rule_owners,
-)
-from replication.regions.copying import removal as copy_removal
-from replication.regions.copying import single_object
-from replication.regions.copying.walk import copy_or_compare
-from replication.regions.copying.worker import require_rule, resync, with_connection
-from replication.regions.failover import decisions, drills
+from replication.regions import applied_registers, grant_rows, pairing_keys, rule_owners
+from replication.regions.connections import pairing
+from replication.regions.copying import copy_removal, single_object
+from replication.regions.copying.compare_and_copy import copy_or_compare
+from replication.regions.copying.job_scheduler import require_rule, resync, with_connection
+from replication.regions.failover import drills, main_sites
 from replication.regions.gate import s3_rules
 from replication.regions.gate.batches import Gate
-from replication.regions.importing import imports, storing
-from replication.regions.insight import rule_draft
+from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
+from replication.regions.rules import rule_draft
+from replication.regions.sending import region_routes
+from replication.regions.sync_status import version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
-from replication.repair.anti_entropy import comparisons, gaps
-from replication.repair.healing import leaving, scrub, walk
+from replication.repair.anti_entropy import comparison_jobs, gaps
+from replication.repair.healing import body_checks, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
-from rs3gw.console import shared_people
-from rs3gw.notifications import capture, delivery, peers, recovery, status, targets
-from rs3gw.s3 import arriving_changes, quotas
-from rs3gw.s3.accounts import access_keys, last_use, policies, sessions, users
-from rs3gw.s3.objects import emptying, jobs, moving, restoring
+from rs3gw.notifications import capture, delivery, queue_sync, recovery, status, targets
+from rs3gw.s3 import arriving_changes, quota_checks
+from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
+from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.tiers import classes
 from rs3gw.s3.tiers import job as tier_job
 from rs3gw.s3.tiers import reading as tier_reading
+from rs3gw.shared_people import people_registers
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
@@ -96,7 +82,7 @@ def _connect_membership() -> None:
     hooks.may_shrink.connect(gaps.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(
-        [drain.finish_members, gaps.hand_over, leaving.copy_out, peers.hand_over]
+        [drain.finish_members, gaps.hand_over, leave_handover.copy_out, queue_sync.hand_over]
     )
     transport.refused_as_removed.connect(removal.notice_refusal)
 
@@ -106,13 +92,13 @@ def _connect_gossip() -> None:
         removal.SECTION: (removal.produce, removal.consume),
         reachability.SECTION: (reachability.produce, reachability.consume),
         disk_space.SECTION: (disk_space.produce, disk_space.consume),
-        tokens.SECTION: (tokens.produce, tokens.consume),
+        join_tokens.SECTION: (join_tokens.produce, join_tokens.consume),
         secret_rotation.SECTION: (secret_rotation.produce, secret_rotation.consume),
         "frontiers": (
             member_changes.frontiers_for_gossip,
             member_changes.save_frontiers_from_gossip,
         ),
-        "regions": (replication_status.for_gossip, replication_status.save_from_gossip),
+        "regions": (version_status.for_gossip, version_status.save_from_gossip),
         "links": (link_reports.for_gossip, link_reports.save_from_gossip),
         "stability": (eviction.for_gossip, eviction.save_from_gossip),
         last_use.SECTION: (last_use.for_gossip, last_use.save_from_gossip),
@@ -133,18 +119,18 @@ def _connect_log() -> None:
     region_hooks.copy_again.connect(partial(resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.gate.connect(Gate)
-    routes.region_route.connect(routing.region_route)
+    lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
-    progress.why_tombstones_stay.connect(comparisons.why_tombstones_stay)
+    member_progress.why_tombstones_stay.connect(comparison_jobs.why_tombstones_stay)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
 
 
 def _connect_s3() -> None:
     s3_rules.known.connect(arriving_changes.BucketRules)
-    storing.apply_s3_defaults.connect(_apply_s3_defaults)
+    fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
     rule_draft.s3_call.connect(_s3_call)
     grant_rows.account_of.connect(users.account_of)
-    quota_usage.account_quotas.connect(quotas.of_accounts)
+    quota_usage.account_quotas.connect(quota_checks.of_accounts)
     moved_bodies.read.connect(tier_reading.read)
     scrub.check_moved.connect(tier_reading.scrub)
 
@@ -161,7 +147,7 @@ def _define_registers() -> None:
     """Define the scopes of replicated settings, and how this node applies their values."""
     applied_registers.define_registers()
     job_registers.define_registers()
-    decisions.define_registers()
+    main_sites.define_registers()
     drills.define_registers()
     grant_rows.define_registers()
     openings.define_registers()
@@ -169,9 +155,9 @@ def _define_registers() -> None:
     refused_buckets.define_registers()
     alert_registers.define_registers()
     access_keys.define_registers()
-    policies.define_registers()
+    groups_and_policies.define_registers()
     sessions.define_registers()
-    shared_people.define_registers()
+    people_registers.define_registers()
     registers.define(targets.SCOPE, targets.apply)
     registers.define(classes.SCOPE, classes.apply_register)
 
@@ -191,23 +177,23 @@ def _define_jobs() -> None:
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
         CopyKind.IMPORT: Kind(
-            work=imports.run_import,
-            is_due=imports.is_due,
+            work=import_jobs.run_import,
+            is_due=import_jobs.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
         ),
-        CopyKind.EMPTY: jobs.kind(emptying.empty_bucket, "empty"),
-        CopyKind.RESTORE: jobs.kind(restoring.restore_objects, "restore"),
-        CopyKind.MOVE: jobs.kind(moving.move_objects, "move"),
-        CopyKind.DELETE: jobs.kind(moving.delete_objects, "delete-objects"),
+        CopyKind.EMPTY: bulk_jobs.kind(emptying.empty_bucket, "empty"),
+        CopyKind.RESTORE: bulk_jobs.kind(restoring.restore_objects, "restore"),
+        CopyKind.MOVE: bulk_jobs.kind(moving.move_objects, "move"),
+        CopyKind.DELETE: bulk_jobs.kind(moving.delete_objects, "delete-objects"),
     }
     node_jobs: dict[str, Kind] = {
-        JobKind.AUDIT: Kind(work=walk.check_all),
-        JobKind.REBUILD: Kind(work=walk.check_all),
-        JobKind.REPAIR: Kind(work=walk.fetch_known_missing),
-        JobKind.DRAIN: Kind(work=leaving.copy_bodies_out),
+        JobKind.AUDIT: Kind(work=body_checks.check_all),
+        JobKind.REBUILD: Kind(work=body_checks.check_all),
+        JobKind.REPAIR: Kind(work=body_checks.fetch_known_missing),
+        JobKind.DRAIN: Kind(work=leave_handover.copy_bodies_out),
         JobKind.SCRUB: Kind(work=scrub.read_all),
         JobKind.TIERS: Kind(work=tier_job.work),
-        Comparison.kind: Kind(work=comparisons.compare, ends_on_error=True),
+        Comparison.kind: Kind(work=comparison_jobs.compare, ends_on_error=True),
     }
     kinds.update(region_jobs | node_jobs)
 

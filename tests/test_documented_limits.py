@@ -13,15 +13,15 @@ ROW = re.compile(r"^\| (?!Limit )([^|]+) \| ([^|]+) \|(?: `(RS3GW_\w+)`)?", re.M
 # The constant behind each row that has no setting.
 CONSTANTS = {
     "time that an S3 request waits in that queue": "rs3gw.server.app.WAIT_SECONDS_MAX",
-    "request line and headers": "rs3gw.server.protocol.ServerLimits.head_bytes_max",
-    "path and query": "rs3gw.server.protocol.ServerLimits.target_bytes_max",
-    "time to send the headers": "rs3gw.server.protocol.ServerLimits.head_timeout_seconds",
+    "request line and headers": "rs3gw.server.http_limits.ServerLimits.head_bytes_max",
+    "path and query": "rs3gw.server.http_limits.ServerLimits.target_bytes_max",
+    "time to send the headers": "rs3gw.server.http_limits.ServerLimits.head_timeout_seconds",
     "pause within a request or response body": (
-        "rs3gw.server.protocol.ServerLimits.progress_timeout_seconds"
+        "rs3gw.server.http_limits.ServerLimits.progress_timeout_seconds"
     ),
-    "idle time of a connection": "rs3gw.server.protocol.ServerLimits.idle_timeout_seconds",
+    "idle time of a connection": "rs3gw.server.http_limits.ServerLimits.idle_timeout_seconds",
     "concurrent browser uploads (POST)": "rs3gw.s3.objects.form_upload.FORMS_SHARE",
-    "length of a key": "rs3gw.s3.core.names.KEY_BYTES_MAX",
+    "length of a key": "rs3gw.s3.core.name_checks.KEY_BYTES_MAX",
     "metadata of an object": "rs3gw.s3.objects.headers.METADATA_BYTES_MAX",
     "tags of an object": "rs3gw.s3.core.xml.OBJECT_TAGS_MAX",
     "tags of a bucket": "rs3gw.s3.core.xml.BUCKET_TAGS_MAX",
@@ -33,10 +33,10 @@ CONSTANTS = {
     "time that a DeleteObjects runs; the remaining keys get `SlowDown`": (
         "rs3gw.s3.objects.delete.RUN_SECONDS_MAX"
     ),
-    "keys in one page of a listing": "rs3gw.s3.objects.listing.KEYS_MAX",
+    "keys in one page of a listing": "rs3gw.s3.objects.list_operations.KEYS_MAX",
     "XML document": "rs3gw.s3.body.DOCUMENT_BYTES_MAX",
     "document of CompleteMultipartUpload": "rs3gw.s3.objects.multipart.COMPLETE_BYTES_MAX",
-    "policy": "rs3gw.s3.core.policies.documents.POLICY_BYTES_MAX",
+    "policy": "rs3gw.s3.core.policies.policy_parser.POLICY_BYTES_MAX",
     "grants in an access control list": "rs3gw.s3.core.policies.acl.GRANTS_MAX",
     "CORS rules": "rs3gw.s3.core.cors_rules.RULES_MAX",
     "lifecycle rules": "rs3gw.s3.core.rule_elements.RULES_MAX",
@@ -49,8 +49,8 @@ CONSTANTS = {
     "age of a signature": "rs3gw.s3.core.signature_v4.SKEW_SECONDS_MAX",
     "lifetime of a presigned URL": "rs3gw.s3.core.signature_v4.EXPIRES_SECONDS_MAX",
     "body of a request, except uploads": "rs3gw.django_settings.DATA_UPLOAD_MAX_MEMORY_SIZE",
-    "nesting depth of JSON": "rs3gw.console.api.parsers.DEPTH_MAX",
-    "rows in one page of a list": "rs3gw.console.api.pagination.ROWS_MAX",
+    "nesting depth of JSON": "rs3gw.common.rest.parsers.DEPTH_MAX",
+    "rows in one page of a list": "rs3gw.common.rest.pagination.ROWS_MAX",
     "text of a configuration, in characters": "rs3gw.config.yaml_text.TEXT_CHARS_MAX",
     "API tokens of a person": "rs3gw.people.services.TOKENS_MAX",
     "nesting depth of a rule's filter": "replication.core.filters.DEPTH_MAX",
@@ -58,7 +58,7 @@ CONSTANTS = {
     "events of a batch": "replication.log.core.envelope.EVENTS_MAX",
     "size of a batch, uncompressed": "replication.log.core.envelope.DECODED_BYTES_MAX",
     "nodes in a gossip message": "cluster.core.membership.RECORDS_MAX",
-    "join tokens": "cluster.core.tokens.TOKENS_MAX",
+    "join tokens": "cluster.core.token_states.TOKENS_MAX",
 }
 
 

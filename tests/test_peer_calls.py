@@ -28,9 +28,9 @@ LONG_RUNNING = {
     "cluster/services/joining.py",
     "cluster/services/leaving.py",
     # Gathers the writes for each member into batches.
-    "replication/log/direct_push.py",
+    "replication/log/writes/quorum_writes.py",
     # Runs whole drills and fail-overs.
-    "replication/regions/failover/worker.py",
+    "replication/regions/failover/supervision.py",
     # Notices that this process was suspended.
     "replication/repair/catch_up.py",
 }

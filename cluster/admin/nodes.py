@@ -14,7 +14,7 @@ from django.utils.safestring import SafeString
 
 from cluster import selectors
 from cluster.core.node import LABEL_COMMIT, LABEL_PROTOCOL, Liveness
-from cluster.core.protocol import FIRST_ONLY
+from cluster.core.protocol_versions import FIRST_ONLY
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict

@@ -12,7 +12,7 @@ from django.urls import reverse
 from django.utils.safestring import SafeString
 
 from cluster.models import JoinToken
-from cluster.services import tokens
+from cluster.services import join_tokens
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 
@@ -62,7 +62,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
 
     @admin.display(description="state", ordering="state")
     def status(self, row: JoinToken) -> SafeString:
-        state = tokens.shown_state(row)
+        state = join_tokens.shown_state(row)
         shown = "Waiting for approval" if state == "waiting" else state.capitalize()
         return badge(shown, TONES.get(state, "off"))
 
@@ -93,7 +93,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
         return super().add_view(request, form_url, {**buttons, **(extra_context or {})})
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
-        row, text = tokens.create(
+        row, text = join_tokens.create(
             lifetime_seconds=float(form.cleaned_data["lifetime"]),
             is_preapproved=form.cleaned_data["is_preapproved"],
             author=request.user.get_username(),
@@ -116,7 +116,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
             ),
             "values": [
                 ("Settings", NEW_NODE.format(settings.RS3GW_REGION)),
-                ("Command", tokens.join_command(text)),
+                ("Command", join_tokens.join_command(text)),
                 ("Token", text),
             ],
             "continue_url": reverse("admin:cluster_jointoken_changelist"),
@@ -126,16 +126,19 @@ class JoinTokenAdmin(ServiceModelAdmin):
     @admin.action(description="Approve the waiting node", permissions=["steer"])
     def approve(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
         self._apply_to_each(
-            request, queryset, tokens.approve, "Approved {node}. It joins within a few seconds."
+            request,
+            queryset,
+            join_tokens.approve,
+            "Approved {node}. It joins within a few seconds.",
         )
 
     @admin.action(description="Refuse the waiting node", permissions=["steer"])
     def refuse(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
-        self._apply_to_each(request, queryset, tokens.refuse, "Refused {node}.")
+        self._apply_to_each(request, queryset, join_tokens.refuse, "Refused {node}.")
 
     @admin.action(description="Revoke", permissions=["steer"])
     def revoke(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
-        self._apply_to_each(request, queryset, tokens.revoke, "Revoked the token {token}.")
+        self._apply_to_each(request, queryset, join_tokens.revoke, "Revoked the token {token}.")
 
     def _apply_to_each(
         self,

@@ -5,8 +5,8 @@ from rest_framework.views import APIView
 
 from cluster.services import secret_rotation
 from cluster.services.secret_rotation import MemberUse, Progress
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import operation, serializer_of
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import operation, serializer_of
 
 MemberUseSerializer = serializer_of(
     MemberUse, signs_with="Name of a secret; empty before any rotation."

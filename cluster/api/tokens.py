@@ -8,9 +8,9 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from cluster.models import JoinToken
-from cluster.services import tokens
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, operation
+from cluster.services import join_tokens
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, operation
 
 DAY_SECONDS = 86_400
 
@@ -40,7 +40,7 @@ class JoinTokenSerializer(serializers.ModelSerializer[JoinToken]):
         ]
 
     def get_state(self, row: JoinToken) -> str:
-        return tokens.shown_state(row)
+        return join_tokens.shown_state(row)
 
 
 class JoinTokensSerializer(serializers.Serializer[object]):
@@ -54,8 +54,8 @@ class NewJoinTokenSerializer(serializers.Serializer[Any]):
 
     expires_seconds = serializers.IntegerField(
         default=DAY_SECONDS,
-        min_value=int(tokens.LIFETIME_SECONDS_MIN),
-        max_value=int(tokens.LIFETIME_SECONDS_MAX),
+        min_value=int(join_tokens.LIFETIME_SECONDS_MIN),
+        max_value=int(join_tokens.LIFETIME_SECONDS_MAX),
     )
     is_preapproved = serializers.BooleanField(
         default=False, help_text="The node joins without waiting for approval."
@@ -88,7 +88,7 @@ class JoinTokensView(APIView):
     )
     def post(self, request: Request, data: Data) -> Response:
         """Create a token for one new node; only this answer contains it."""
-        row, text = tokens.create(
+        row, text = join_tokens.create(
             lifetime_seconds=data["expires_seconds"],
             is_preapproved=data["is_preapproved"],
             author=request.user.get_username(),
@@ -96,7 +96,7 @@ class JoinTokensView(APIView):
         answer = {
             **JoinTokenSerializer(row).data,
             "token": text,
-            "command": tokens.join_command(text),
+            "command": join_tokens.join_command(text),
         }
         return Response(answer, status.HTTP_201_CREATED, headers={"Cache-Control": "no-store"})
 
@@ -107,7 +107,7 @@ class ApproveView(APIView):
     @operation("cluster_join_tokens_approve", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Let in the node that waits with this token."""
-        return tokens.approve(token_id, author=request.user.get_username())
+        return join_tokens.approve(token_id, author=request.user.get_username())
 
 
 class RefuseView(APIView):
@@ -116,7 +116,7 @@ class RefuseView(APIView):
     @operation("cluster_join_tokens_refuse", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Refuse the node that waits with this token."""
-        return tokens.refuse(token_id, author=request.user.get_username())
+        return join_tokens.refuse(token_id, author=request.user.get_username())
 
 
 class RevokeView(APIView):
@@ -125,4 +125,4 @@ class RevokeView(APIView):
     @operation("cluster_join_tokens_revoke", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Revoke a token on every member."""
-        return tokens.revoke(token_id, author=request.user.get_username())
+        return join_tokens.revoke(token_id, author=request.user.get_username())

@@ -2,7 +2,7 @@
 
 from cluster.api import secret, tokens
 from cluster.api.views import MatrixView, NodeLeaveView, NodesView, NodeView
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_paths import api_path
 
 urlpatterns = [
     api_path("matrix", MatrixView.as_view(), name="cluster-matrix"),

@@ -22,8 +22,8 @@ from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
 from cluster.services import leaving, reachability
 from cluster.services.errors import ClusterConflict
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import operation
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import operation
 
 
 class NodesView(APIView):

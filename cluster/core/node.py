@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from cluster.core.initial_copy import Awaited, awaited_from_label
-from cluster.core.protocol import FIRST_ONLY
+from cluster.core.copy_sources import Awaited, awaited_from_label
+from cluster.core.protocol_versions import FIRST_ONLY
 
 # Labels that nodes set on themselves. They are metadata, so older releases forward them unchanged.
 LABEL_STOPPING = "rs3gw.stopping"

@@ -16,9 +16,9 @@ from django.http import HttpRequest, HttpResponseBase, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from cluster import certificates, conf, request_signing, selectors
-from cluster.core import certificate_names, protocol
+from cluster.core import certificate_names, protocol_versions
 from cluster.core.node import Lifecycle
-from cluster.core.removal import Removal
+from cluster.core.removed_nodes import Removal
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
 from rs3gw.common import clock, confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
@@ -133,8 +133,8 @@ def signed(
                 if not error.retryable:
                     raise
                 response = problem(503, error)
-            if protocol.advertised():
-                response.headers[protocol.HEADER] = protocol.advertised()
+            if protocol_versions.advertised():
+                response.headers[protocol_versions.HEADER] = protocol_versions.advertised()
             return response
 
         return wrapper

@@ -17,7 +17,7 @@ from django.urls import URLPattern, path
 from cluster.core.membership import MalformedMessage
 from cluster.peer.auth import PeerView, SignedRequest, problem, signed
 from cluster.rpc import Endpoint
-from cluster.rpc.formats import PARSE_ERRORS, Query
+from cluster.rpc.body_formats import PARSE_ERRORS, Query
 from rs3gw.common.errors import Rs3gwError
 
 Request = TypeVar("Request")

@@ -1,16 +1,6 @@
 """Typed requests to members and paired regions; `cluster.peer.serving` answers them."""
 
-from cluster.rpc.calls import (
-    Peer,
-    PeerGroup,
-    Replies,
-    call,
-    call_many,
-    call_with_headers,
-    start_calls,
-)
-from cluster.rpc.endpoint import Endpoint
-from cluster.rpc.formats import (
+from cluster.rpc.body_formats import (
     ACKNOWLEDGED,
     EMPTY,
     JSON_OBJECT,
@@ -21,6 +11,16 @@ from cluster.rpc.formats import (
     query_of,
     text_of,
 )
+from cluster.rpc.calls import (
+    Peer,
+    PeerGroup,
+    Replies,
+    call,
+    call_many,
+    call_with_headers,
+    start_calls,
+)
+from cluster.rpc.endpoint import Endpoint
 
 __all__ = [
     "ACKNOWLEDGED",

@@ -21,8 +21,8 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.rpc import recent_failures
+from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.endpoint import Endpoint
-from cluster.rpc.formats import PARSE_ERRORS
 from cluster.rpc.peer_threads import threads
 from rs3gw.common import clock
 

@@ -5,7 +5,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, NoReturn, TypeVar, cast
 from urllib.parse import quote
 
-from cluster.rpc.formats import Format, Query
+from cluster.rpc.body_formats import Format, Query
 from cluster.transport import REQUEST_TIMEOUT_SECONDS
 
 Request = TypeVar("Request")

@@ -4,8 +4,8 @@ from typing import Any, NotRequired, TypedDict
 
 from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, reply_from_json
 from cluster.core.membership import MemberRecord, record_from_json, records_from_json
+from cluster.rpc.body_formats import EMPTY, JSON_OBJECT, Format, json_of
 from cluster.rpc.endpoint import Endpoint
-from cluster.rpc.formats import EMPTY, JSON_OBJECT, Format, json_of
 
 
 class NodeIdentity(TypedDict, total=False):

@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping
 from django.conf import settings
 
 from cluster import selectors
+from cluster.core.copy_sources import Awaited, awaited
 from cluster.core.discovery import copy_sources
 from cluster.core.electorate import joining_from_header, sets_from_header
-from cluster.core.initial_copy import Awaited, awaited
 from cluster.core.node import LABEL_AWAITS, LABEL_COUNTED, LABEL_SET, SAME_DISK, Lifecycle, NodeInfo
 from cluster.rpc.membership_endpoints import HEARTBEAT, Heartbeat
 from cluster.selectors import Snapshot

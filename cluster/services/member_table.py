@@ -31,9 +31,9 @@ from cluster.core.node import (
     Liveness,
     can_become,
 )
-from cluster.core.probing import held_until, recent_failures
-from cluster.core.removal import Removal
-from cluster.core.tokens import TokenState
+from cluster.core.probe_helpers import held_until, recent_failures
+from cluster.core.removed_nodes import Removal
+from cluster.core.token_states import TokenState
 from cluster.models import JoinToken, Node, NodeTransition, SeedContact
 from cluster.services import hooks
 from cluster.services.errors import ClusterConflict

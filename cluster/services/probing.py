@@ -4,7 +4,7 @@ import random
 from collections.abc import Sequence
 
 from cluster.core.node import NodeInfo
-from cluster.core.probing import choose_helpers
+from cluster.core.probe_helpers import choose_helpers
 from cluster.rpc import call_many, start_calls
 from cluster.rpc.membership_endpoints import PING, PROBE, ProbeRequest
 from cluster.transport import PeerClient

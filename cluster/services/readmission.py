@@ -8,9 +8,9 @@ from cluster import selectors
 from cluster.core.gossip import GossipMessage, GossipReply
 from cluster.core.membership import MemberRecord, Membership, Status
 from cluster.core.node import Lifecycle
-from cluster.core.readmission import Occupant, Verdict, decide
+from cluster.core.readmission_votes import Occupant, Verdict, decide
 from cluster.rpc import call, call_many
-from cluster.rpc.formats import PARSE_ERRORS
+from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import GOSSIP, PING, NodeIdentity
 from cluster.services.joining import other_seeds
 from cluster.services.probing import PING_TIMEOUT_SECONDS

@@ -13,7 +13,7 @@ from django.db import transaction
 
 from cluster import selectors
 from cluster.core.membership import MalformedMessage
-from cluster.core.removal import Removal, Removals, removal_from_json, removals_from_json
+from cluster.core.removed_nodes import Removal, Removals, removal_from_json, removals_from_json
 from cluster.models import Node, RemovedNode
 from cluster.services import member_table
 from rs3gw.common import clock, identity

@@ -1,7 +1,7 @@
 """Replaces the secret that members sign with, without interruption.
 
 Any member can create a new one. It is sent to all, encrypted with RS3GW_CLUSTER_SECRET, which stays
-the same. `cluster.core.secret_rotation` decides when a node signs with it and when old ones end;
+the same. `cluster.core.signing_secrets` decides when a node signs with it and when old ones end;
 the gossip tick applies that.
 """
 
@@ -12,10 +12,10 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 
 from cluster import conf, selectors, signing_keys
-from cluster.core import secret_rotation as core
+from cluster.core import signing_secrets
 from cluster.core.membership import MalformedMessage
 from cluster.core.node import LABEL_SECRETS, Lifecycle, NodeInfo
-from cluster.core.secret_rotation import ClusterSecret, Use
+from cluster.core.signing_secrets import ClusterSecret, Use
 from cluster.models import ClusterSecret as Row
 from cluster.services import member_table
 from cluster.services.broadcast import announce, share
@@ -117,7 +117,7 @@ def tick() -> None:
         return
     known, snapshot = tuple(signing_keys.known()), selectors.snapshot()
     others = [_use_of(node) for node in snapshot.peers]
-    steps = zip(known, core.settled(known, others, clock.now_ms()), strict=True)
+    steps = zip(known, signing_secrets.settled(known, others, clock.now_ms()), strict=True)
     changed = [after for before, after in steps if before != after]
     for each in changed:
         Row.objects.filter(name=each.name).update(
@@ -161,9 +161,9 @@ def _keep_first() -> None:
 
 def _sealed(text: str, *, made_by: str = "", made_at_ms: int = 0) -> ClusterSecret:
     return ClusterSecret(
-        name=secretbox.derive_key(text, "secret-name").hex()[: core.NAME_CHARS],
+        name=secretbox.derive_key(text, "secret-name").hex()[: signing_secrets.NAME_CHARS],
         sealed=secretbox.seal_for_cluster(text.encode(), purpose=signing_keys.PURPOSE),
-        made_by=made_by[: core.PERSON_CHARS_MAX],
+        made_by=made_by[: signing_secrets.PERSON_CHARS_MAX],
         made_at_ms=made_at_ms,
     )
 
@@ -178,7 +178,7 @@ def produce() -> list[dict[str, object]]:
 
 def consume(sender: str, section: object) -> None:
     try:
-        received = core.secrets_from_json(section)
+        received = signing_secrets.secrets_from_json(section)
     except MalformedMessage as error:
         logger.warning("%s sent malformed secrets: %s", sender, error)
         return
@@ -196,7 +196,7 @@ def export() -> list[dict[str, object]]:
 def import_secrets(text: str) -> Progress:
     """Import what `rs3gw cluster_secret export` printed on a member, and sign with it."""
     try:
-        received = core.secrets_from_json(json.loads(text))
+        received = signing_secrets.secrets_from_json(json.loads(text))
     except (ValueError, MalformedMessage):
         received = ()
     if not any(map(signing_keys.unsealed, received)):

@@ -13,7 +13,7 @@ from django.conf import settings
 from cluster import conf, selectors
 from cluster.core.membership import MalformedMessage
 from cluster.core.node import Lifecycle
-from cluster.core.tokens import (
+from cluster.core.token_states import (
     Candidate,
     JoinToken,
     TokenState,
@@ -22,7 +22,7 @@ from cluster.core.tokens import (
     is_token_id,
 )
 from cluster.models import JoinToken as Row
-from cluster.services import handover, member_table, token_votes, tokens
+from cluster.services import handover, join_tokens, member_table, token_votes
 from cluster.services.errors import NodeTaken, NotNow, TokenRefused
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -49,7 +49,7 @@ def key_for(token_id: str) -> str:
             f"This cluster (region {settings.RS3GW_REGION}) has no such join token. Use a seed "
             f"node of the cluster that created the token. {MAKE_ANOTHER}"
         )
-    return secretbox.unseal_from_cluster(row.sealed_key, purpose=tokens.PURPOSE).decode()
+    return secretbox.unseal_from_cluster(row.sealed_key, purpose=join_tokens.PURPOSE).decode()
 
 
 def introduce(token_id: str, sender: str, data: object) -> dict[str, object]:
@@ -64,7 +64,7 @@ def introduce(token_id: str, sender: str, data: object) -> dict[str, object]:
             f"{own.node_id} is not an active member and cannot admit new nodes. Use another seed "
             "node."
         )
-    token = tokens.find(token_id)
+    token = join_tokens.find(token_id)
     candidate, public_key = _candidate_in(sender, data)
     _require_open_for(token, candidate)
     _require_free_name(candidate)
@@ -128,15 +128,15 @@ def _bind(token: JoinToken, candidate: Candidate) -> JoinToken:
         return token
     state = TokenState.APPROVED if token.is_preapproved else TokenState.WAITING
     by = f"{token.created_by}, beforehand" if token.is_preapproved else candidate.node_id
-    return tokens.set_state(replace(token, candidate=candidate), state, by=by)
+    return join_tokens.set_state(replace(token, candidate=candidate), state, by=by)
 
 
 def _confirm(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Return a token as a majority knows it; raises `TokenRefused` if another node owns it."""
     if token_votes.decide(token, candidate.fingerprint) != candidate.fingerprint:
-        known = tokens.find(token.token_id).candidate
+        known = join_tokens.find(token.token_id).candidate
         raise _used_by(known.node_id if known else "another node")
-    token = tokens.find(token.token_id)
+    token = join_tokens.find(token.token_id)
     _require_open_for(token, candidate)
     return token
 
@@ -145,7 +145,7 @@ def _hand_over(token: JoinToken, candidate: Candidate, public_key: str) -> dict[
     """Encrypt what the node needs, if a majority still confirms that the token is valid."""
     token = _confirm(token, candidate)
     if token.state == TokenState.APPROVED:
-        token = tokens.set_state(token, TokenState.USED, by=token.changed_by)
+        token = join_tokens.set_state(token, TokenState.USED, by=token.changed_by)
     secrets = {
         "cluster_secret": settings.RS3GW_CLUSTER_SECRET,
         "cluster_id": conf.cluster_id(),

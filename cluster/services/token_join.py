@@ -14,12 +14,12 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import conf
-from cluster.core.tokens import fingerprint_of, parse
+from cluster.core.token_states import fingerprint_of, parse
 from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
 from cluster.rpc.membership_endpoints import INTRODUCE
-from cluster.services import handover, tokens
+from cluster.services import handover, join_tokens
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import clock, identity
@@ -74,7 +74,7 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
             "RS3GW_CLUSTER_ADVERTISE_ADDR to an address that they can connect to."
         )
     identity.ensure()
-    ticket = _ticket(token_id, tokens.key_of(secret))
+    ticket = _ticket(token_id, join_tokens.key_of(secret))
     report(f"{identity.load().node_id} asks to join, fingerprint {ticket.fingerprint}.")
     answer = _wait_for_approval(ticket, seeds, report)
     granted = _decrypt_grant(answer, ticket, seeds)
@@ -152,7 +152,7 @@ def _ask_seeds(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object]
             if error.status == HTTPStatus.CONFLICT:
                 raise TokenRefused(message) from None
             patience_seconds = (
-                tokens.LIFETIME_SECONDS_MAX if error.retryable else UNKNOWN_TOKEN_SECONDS_MAX
+                join_tokens.LIFETIME_SECONDS_MAX if error.retryable else UNKNOWN_TOKEN_SECONDS_MAX
             )
             problems.append(_Problem(patience_seconds, f"{seed} answers: {message}"))
         except PeerError as error:

@@ -14,10 +14,10 @@ from django.db import transaction
 from cluster import selectors
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, whole_number
 from cluster.core.paxos import Ballot, Vote, value_to_propose
-from cluster.core.tokens import JoinToken, token_from_json
+from cluster.core.token_states import JoinToken, token_from_json
 from cluster.models import JoinVote
 from cluster.rpc import Endpoint, call_many, json_of
-from cluster.services import tokens
+from cluster.services import join_tokens
 from cluster.services.errors import ClusterConflict, NotNow
 from cluster.transport import PeerClient
 from rs3gw.common import clock
@@ -88,7 +88,7 @@ def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote],
     peers = {node.address: node.node_id for node in selectors.registered_peers()}
     replies = call_many(map(PeerClient, peers), VOTE.parsed_by(_parse_vote), request)
     for address, (vote, is_granted, their_token) in replies.answers.items():
-        tokens.absorb([their_token])
+        join_tokens.absorb([their_token])
         highest = max(highest, vote.promised.number)
         if is_granted:
             votes[peers[address]] = vote
@@ -107,14 +107,14 @@ def receive_vote(sender: str, data: VoteRequest) -> VoteAnswer:
         raise ClusterConflict("This node is not a member yet and cannot vote.")
     token = token_from_json(data["token"])
     ballot = Ballot(whole_number(data, "number", INCARNATION_MAX), sender)
-    tokens.absorb([token])
+    join_tokens.absorb([token])
     vote, is_granted = cast(token.token_id, ballot, _value_in(data))
     return {
         "is_granted": is_granted,
         "promised": (vote.promised.number, vote.promised.node_id),
         "accepted": (vote.accepted.number, vote.accepted.node_id),
         "value": vote.value,
-        "token": tokens.find(token.token_id).to_json(),
+        "token": join_tokens.find(token.token_id).to_json(),
     }
 
 

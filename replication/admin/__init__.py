@@ -2,18 +2,15 @@
 
 # ruff: noqa: F401
 from replication.admin import buckets, events, lanes
-from replication.log.admin import bandwidth, history, links
-from replication.regions.admin import (
-    conflicts,
-    connect,
-    jobs,
-    openings,
-    outage,
-    pauses,
-    regions,
-    rules,
-    search,
-    trace,
-)
+from replication.log.admin import bandwidth, links, setting_revisions
+from replication.regions.conflicts import admin as conflicts
+from replication.regions.connections.admin import connect_page, region_pages, search
+from replication.regions.copying import admin as jobs
+from replication.regions.delete_guard import admin as held_deletes
 from replication.regions.failover import admin as failover
+from replication.regions.openings import admin as openings
+from replication.regions.outages import admin as outage
+from replication.regions.pauses import admin as pauses
+from replication.regions.rules.admin import rule_pages
+from replication.regions.tracing import admin as trace
 from replication.repair.admin import comparisons, evictions, healing

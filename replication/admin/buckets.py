@@ -13,13 +13,13 @@ from django.utils.html import format_html
 from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 
-from replication.log import bucket_writes
 from replication.log.admin.backpressure import BackpressureAdmin, BackpressureForm
 from replication.log.errors import WriteIndeterminate
-from replication.log.selectors import regions_by_bucket
+from replication.log.status.selectors import regions_by_bucket
+from replication.log.writes import bucket_writes
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, state_badge
 from rs3gw.storage import selectors
-from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket, BucketState
 
 TONES = {

@@ -13,13 +13,14 @@ from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
 
 from replication.core.events import EventKind
-from replication.core.failures import Page
+from replication.core.failure_causes import Page
 from replication.core.own_region import why_it_stays
-from replication.log import failures, operator_actions, recent_events
-from replication.log.failures import Failure
-from replication.log.recent_events import Wanted
+from replication.log.sending import operator_actions
+from replication.log.status import failures, recent_events
+from replication.log.status.failures import Failure
+from replication.log.status.recent_events import Wanted
 from replication.models import Delivery
-from replication.regions.core.timeline import KINDS
+from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.storage.selectors import list_buckets

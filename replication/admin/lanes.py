@@ -14,7 +14,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from replication.core.own_region import why_it_stays
-from replication.log import operator_actions, selectors
+from replication.log.sending import operator_actions
+from replication.log.status import selectors
 from replication.models import (
     Delivery,
     DeliveryState,

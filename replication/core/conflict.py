@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rs3gw.storage.core.resolution import ConflictResolution, first_write
+from rs3gw.storage.core.conflict_winner import ConflictResolution, first_write
 from rs3gw.storage.core.siblings import Sibling, last_write
 
 __all__ = ["ConflictResolution", "Resolution", "resolve"]

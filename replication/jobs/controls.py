@@ -5,8 +5,8 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from replication.core.jobs import Order, Wish
-from replication.jobs.registers import publish_job
+from replication.core.job_state import Order, Wish
+from replication.jobs.job_registers import publish_job
 from replication.jobs.turns import kinds
 from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError

@@ -3,8 +3,8 @@
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
-from replication.log.core.bandwidth import TokenBucket
-from replication.log.throttling import Halted
+from replication.log.core.token_bucket import TokenBucket
+from replication.log.sending.throttling import Halted
 from rs3gw.common import clock
 
 BURST_BYTES_MIN = 1024 * 1024

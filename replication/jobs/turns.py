@@ -9,10 +9,10 @@ from typing import Any, Generic, TypeVar
 
 from django.db.models import Q
 
-from replication.core.jobs import Order, Wish
-from replication.jobs.registers import publish_job, publish_progress
+from replication.core.job_state import Order, Wish
+from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners, registers
-from replication.log.throttling import Halted
+from replication.log.sending.throttling import Halted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError

@@ -12,8 +12,8 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import reading_order
 from cluster.rpc import recent_failures
-from replication.log import moved_bodies, placement
-from replication.log.placement import holder_ids
+from replication.log import body_holders, moved_bodies
+from replication.log.body_holders import holder_ids
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import keyring
@@ -315,7 +315,7 @@ def sources_of(sha256: str) -> list[NodeInfo]:
     peers = {node.node_id: node for node in cluster_selectors.routable() if not node.is_self}
     order = reading_order(
         peers,
-        preferred=placement.holder_ids(sha256),
+        preferred=body_holders.holder_ids(sha256),
         known=recent_failures.snapshot(),
         now=clock.monotonic(),
     )

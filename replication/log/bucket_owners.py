@@ -1,4 +1,4 @@
-"""Looks up whose bucket a name stood for; `replication.log.core.bucket_owners` decides."""
+"""Looks up whose bucket a name stood for; `replication.log.core.owner_periods` decides."""
 
 from collections.abc import Iterable
 
@@ -7,9 +7,9 @@ from django.db.models import Q, QuerySet
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import registers
-from replication.log.core import bucket_owners as core
+from replication.log.core import owner_periods
 from replication.log.core.bucket_names import conflict_name
-from replication.log.core.bucket_owners import BucketStatus, Tenure
+from replication.log.core.owner_periods import BucketStatus, Tenure
 from replication.models import (
     BandwidthLimit,
     BucketOpening,
@@ -35,12 +35,12 @@ _ROOT = "root"
 def owner_at(name: str, at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
     generations = _generations(name) if account else _holders(name)
-    return core.owner_at(map(_tenure, generations), at_ms, account)
+    return owner_periods.owner_at(map(_tenure, generations), at_ms, account)
 
 
 def last_owner_at(name: str, at_ms: int) -> str:
     """Return the owner of the bucket that had a name at a time, or last before; "" for none."""
-    return core.last_owner_at(map(_tenure, _holders(name)), at_ms)
+    return owner_periods.last_owner_at(map(_tenure, _holders(name)), at_ms)
 
 
 def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
@@ -83,7 +83,7 @@ def present_owners(names: Iterable[str]) -> dict[str, str]:
 
 def status_of(name: str, owner: str) -> BucketStatus:
     """Return what has become of an owner's bucket."""
-    return core.status_of(owner, present_owner(name))
+    return owner_periods.status_of(owner, present_owner(name))
 
 
 @cached
@@ -94,7 +94,7 @@ def owner_of_incarnation(incarnation: str) -> str | None:
         return None
     if generation.delete_hlc is None:
         return generation.owner
-    return core.owner_of(_tenure(generation), map(_tenure, _generations(generation.name)))
+    return owner_periods.owner_of(_tenure(generation), map(_tenure, _generations(generation.name)))
 
 
 def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:

@@ -16,7 +16,7 @@ from django.db.models import F, Q
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import ReplicationEvent
-from replication.log import registers, selectors, write_holds
+from replication.log import registers, write_holds
 from replication.log.core.bucket_names import (
     BucketFamily,
     BucketGeneration,
@@ -25,11 +25,12 @@ from replication.log.core.bucket_names import (
     delete_context,
     families,
 )
+from replication.log.status import selectors
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc
 from rs3gw.common.database import fetch_all, fetch_one
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import buckets, commit
+from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
@@ -71,7 +72,7 @@ class Place:
     def drop_deleted_values(self) -> None:
         """Remove the tombstones of a deleted bucket, which would hide the versions that return."""
         if self.bucket.state == BucketState.DELETED:
-            buckets.purge_versions(self.bucket, self.seen)
+            bucket_rows.purge_versions(self.bucket, self.seen)
 
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
@@ -114,7 +115,7 @@ def context_of_delete(bucket: Bucket) -> VectorClock | None:
     """Return what a delete of this bucket has seen, None while changes are on their way here."""
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
-    contents = list(buckets.bucket_histories(bucket))
+    contents = list(bucket_rows.bucket_histories(bucket))
     writers = {actor for history in contents for actor in history}
     of_members = {a: frontiers.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
     return delete_context(contents, of_members)
@@ -281,12 +282,12 @@ def _gather(family: BucketFamily, rows: Mapping[str, Bucket]) -> bool:
     home = rows[family.home]
     for incarnation in family.incarnations:
         if incarnation != family.home:
-            buckets.move_versions(rows[incarnation], home, but=family.seen)
+            bucket_rows.move_versions(rows[incarnation], home, but=family.seen)
     is_alive = not home.delete_hlc
-    if not is_alive and not buckets.shows_unseen(home, family.seen):
+    if not is_alive and not bucket_rows.shows_unseen(home, family.seen):
         return False
     if family.seen:
-        buckets.purge_versions(home, family.seen)
+        bucket_rows.purge_versions(home, family.seen)
     # Older versions count too, but not values that lost against a concurrent write.
     live = ObjectVersion.objects.filter(bucket=home, state=ObjectState.LIVE)
     return live.filter(Q(is_latest=True) | ~Q(version_id=NULL_VERSION)).exists()
@@ -330,7 +331,7 @@ def _generation(row: Bucket, name: str) -> BucketGeneration:
 
 
 def _insert(name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
-    return buckets.insert_bucket(
+    return bucket_rows.insert_bucket(
         name=_base_name(name, incarnation),
         incarnation=UUID(incarnation),
         owner=owner,

@@ -16,8 +16,14 @@ from replication.core.events import (
 from replication.core.filters import Facts
 from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION, TAGGING, TIER, Attribute
+from rs3gw.storage.core.attribute_merging import (
+    ACL,
+    LEGAL_HOLD,
+    RETENTION,
+    TAGGING,
+    TIER,
+    Attribute,
+)
 from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
@@ -31,6 +37,7 @@ from rs3gw.storage.core.objects import (
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
 
 OBJECT_KINDS = frozenset(
     {

@@ -1,7 +1,7 @@
 """Errors of replication."""
 
 from cluster.errors import PeerRefused
-from replication.core.failures import Cause
+from replication.core.failure_causes import Cause
 from replication.log.core.circuit_breaker import Outcome
 from rs3gw.common.errors import Rs3gwError
 

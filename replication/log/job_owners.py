@@ -3,7 +3,7 @@
 from django.conf import settings
 
 from replication.log import bucket_owners, registers
-from replication.log.core.bucket_owners import BucketStatus, describe
+from replication.log.core.owner_periods import BucketStatus, describe
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket

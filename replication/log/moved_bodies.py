@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rs3gw.common import database
 from rs3gw.common.slots import Slot
-from rs3gw.storage.core.attributes import TIER, Mark
+from rs3gw.storage.core.attribute_merging import TIER, Mark
 from rs3gw.storage.models import VersionAttribute
 
 # Given hash, size, start and length, yields that range from an endpoint, checked, or nothing if no

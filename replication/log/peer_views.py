@@ -20,16 +20,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.electorate import Electorate
 from cluster.peer.auth import SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
-from replication.log import (
-    applier,
-    bodies,
-    deliveries,
-    links,
-    multipart_uploads,
-    progress,
-    region_hooks,
-    transport,
-)
+from replication.log import bodies, region_hooks
 from replication.log.core import frames
 from replication.log.core.envelope import (
     DECODED_BYTES_MAX,
@@ -51,7 +42,11 @@ from replication.log.member_endpoints import (
     UploadQuery,
     WantedBodies,
 )
-from replication.log.transport import MEMBERS_HEADER
+from replication.log.receiving import applier
+from replication.log.sending import deliveries, event_transport, link_breakers
+from replication.log.sending.event_transport import MEMBERS_HEADER
+from replication.log.status import member_progress
+from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
 from rs3gw.storage import blobs, commit, rows, selectors
@@ -124,17 +119,17 @@ def _apply(request: SignedRequest) -> HttpResponse:
     is_member = sender.is_member()
     try:
         body = request.peer_body
-        if request.content_type == transport.CONTENT_TYPE:
+        if request.content_type == event_transport.CONTENT_TYPE:
             body = _decode_batch_frames(body, sender.region)
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
         return _refuse(400, "MalformedBatch", str(error))
-    if is_member and progress.is_outdated(sender.node_id):
+    if is_member and member_progress.is_outdated(sender.node_id):
         return _refuse(
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
         )
     if not is_member:
-        links.on_region_message(sender.region)
+        link_breakers.on_region_message(sender.region)
     started = clock.monotonic()
     results = applier.apply_batch(batch, sender)
     response = HttpResponse(encode_results(results), content_type="application/json")
@@ -164,7 +159,7 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
         MalformedBatch: It is larger than a batch can be.
     """
     decoded = bytearray()
-    for chunk in frames.decode([body], about=transport.ABOUT_EVENTS, keys=_keys_of(region)):
+    for chunk in frames.decode([body], about=event_transport.ABOUT_EVENTS, keys=_keys_of(region)):
         decoded += chunk
         if len(decoded) > DECODED_BYTES_MAX:
             raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
@@ -216,8 +211,8 @@ def _take_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     start = parse_count(request.GET.get("from", ""))
     stream = request.META["wsgi.input"]
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
-    if request.content_type == transport.CONTENT_TYPE:
-        about = transport.about_body(sha256, start or 0)
+    if request.content_type == event_transport.CONTENT_TYPE:
+        about = event_transport.about_body(sha256, start or 0)
         chunks = frames.decode(chunks, about=about, keys=_keys_of(sender_of(request).region))
     try:
         if start is None:

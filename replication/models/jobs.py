@@ -4,7 +4,7 @@ from typing import Any, ClassVar
 
 from django.db import models
 
-from replication.core.jobs import seconds_left, share_done
+from replication.core.job_state import seconds_left, share_done
 from rs3gw.storage.fields import KeyField
 
 SAMPLE_MAX = 20

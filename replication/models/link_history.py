@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from replication.core.link_history import Figures
+from replication.core.link_figures import Figures
 from replication.models.log import DestinationKind
 
 
@@ -12,7 +12,7 @@ class Span(models.TextChoices):
 
 
 class Sample(models.Model):
-    """The `replication.core.link_history.Figures` of a span of time that began `at`."""
+    """The `replication.core.link_figures.Figures` of a span of time that began `at`."""
 
     span = models.CharField(max_length=7, choices=Span.choices)
     at = models.DateTimeField()
@@ -69,7 +69,7 @@ class NodeSample(Sample):
 class ToldLinks(models.Model):
     """The latest report of a node or another region about its links.
 
-    `links` are those of `replication.log.core.link_reports`. Of a region, `nodes_up` of `nodes` are
+    `links` are those of `core.link_report_format`. Of a region, `nodes_up` of `nodes` are
     up.
     """
 

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.db import models
 
-from replication.core.failures import explain
+from replication.core.failure_causes import explain
 from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage.fields import KeyField
 
@@ -131,7 +131,7 @@ class Delivery(models.Model):
 
     After a failure, the lane itself sends it again. An event with a large body, or whose rule has
     no bandwidth left, has a `stream`: it is sent apart from the lane, in log order with the others
-    of its stream. `cause` is one of `replication.core.failures`, empty if nothing has failed.
+    of its stream. `cause` is one of `replication.core.failure_causes`, empty if nothing has failed.
     """
 
     lane = models.ForeignKey(Lane, on_delete=models.CASCADE, related_name="deliveries")

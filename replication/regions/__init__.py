@@ -1,0 +1,1 @@
+"""Replication between regions, with one folder for each feature."""

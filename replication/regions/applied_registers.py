@@ -2,22 +2,19 @@
 
 from django.db.models import F
 
-from replication.log import bucket_state, registers, throttling, write_holds
-from replication.log.bandwidth import BANDWIDTH_SCOPE
+from replication.log import bucket_state, registers, write_holds
+from replication.log.sending import throttling
+from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, RegionPairing
-from replication.regions import earlier_rules, pairing_keys, region_rows, shared_settings
-from replication.regions.core.shared_settings import (
-    REGION_SCOPE,
-    RULE_SCOPE,
-    SHARED_SCOPE,
-    parse_shares,
-)
-from replication.regions.held_delete_registers import (
+from replication.regions import pairing_keys, region_rows, shared_rows
+from replication.regions.core.shares import REGION_SCOPE, RULE_SCOPE, SHARED_SCOPE, parse_shares
+from replication.regions.delete_guard.hold_registers import (
     DECISION_SCOPE,
     HOLD_SCOPE,
     apply_decision,
     apply_hold,
 )
+from replication.regions.grants import earlier_rules
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
@@ -59,23 +56,23 @@ def apply_setting(name: str, value: registers.Value) -> None:
 def apply_region(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_region(name, value)
-    shared_settings.settle(regions={name})
+    shared_rows.settle(regions={name})
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_rule(name, value)
         earlier_rules.on_rule_saved(name, value)
-    shared_settings.settle(rules={name})
+    shared_rows.settle(rules={name})
 
 
 def apply_shared(name: str, value: registers.Value) -> None:
     """Apply a region or rule of a paired region; `name` is `shared:HOME/KIND/NAME`."""
     _, kind, plain_name = name.split("/")
     if kind == REGION_SCOPE:
-        shared_settings.settle(regions={plain_name})
+        shared_rows.settle(regions={plain_name})
     else:
-        shared_settings.settle(rules={plain_name})
+        shared_rows.settle(rules={plain_name})
 
 
 def apply_pairing(name: str, value: registers.Value) -> None:
@@ -93,14 +90,14 @@ def apply_pairing(name: str, value: registers.Value) -> None:
                 "shares": parse_shares(value.get("shares")),
             },
         )
-    shared_settings.settle()
+    shared_rows.settle()
 
 
 def apply_partner(name: str, value: registers.Value) -> None:
     """Record the settings that a paired region offers to share."""
     shares = parse_shares((value or {}).get("shares"))
     RegionPairing.objects.update_or_create(region=name, defaults={"their_shares": shares})
-    shared_settings.settle()
+    shared_rows.settle()
 
 
 def apply_limit(name: str, value: registers.Value) -> None:

@@ -13,7 +13,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions.core.imports import Options
+from replication.regions.importing.core.import_plan import Options
 
 
 def refusal(region: str, bucket: str) -> str:

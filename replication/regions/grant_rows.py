@@ -14,7 +14,7 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.register_writes import put_register
+from replication.log.writes.register_writes import put_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot

@@ -13,9 +13,9 @@ from django.conf import settings
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
 from replication.log import registers
 from replication.models import RegionPairing, ReplicationRegion
-from replication.regions.core import shared_settings as core
-from replication.regions.core.pairing import Keys
-from replication.regions.core.shared_settings import Share
+from replication.regions.core import shares
+from replication.regions.core.pairing_tokens import Keys
+from replication.regions.core.shares import Share
 from rs3gw.common import clock, database
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
@@ -61,7 +61,7 @@ def agreed(region_name: str) -> Mapping[Share, int]:
     row = database.fetch_one(_SHARES, (region_name,))
     if row is None:
         return {}
-    return core.agreed(*(core.parse_shares(json.loads(text)) for text in row))
+    return shares.agreed(*(shares.parse_shares(json.loads(text)) for text in row))
 
 
 def partners(share: Share) -> Mapping[str, int]:
@@ -77,7 +77,7 @@ def sharing_regions() -> Sequence[str]:
 
 
 def _agreed(row: RegionPairing) -> Mapping[Share, int]:
-    return core.agreed(core.parse_shares(row.shares), core.parse_shares(row.their_shares))
+    return shares.agreed(shares.parse_shares(row.shares), shares.parse_shares(row.their_shares))
 
 
 def shared_events(region_name: str) -> Callable[[ReplicationEvent], bool]:
@@ -90,16 +90,16 @@ def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
     scope, name = _register_of(event)
-    share = core.share_to(scope, name, event.payload.get("value"), to=region_name)
+    share = shares.share_to(scope, name, event.payload.get("value"), to=region_name)
     # This region passes on changes of its own regions and rules, whoever made them.
-    is_ours = event.origin_region == settings.RS3GW_REGION or share in core.HOMED
+    is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
     return is_ours and share in shared
 
 
 def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     """Return code and reason if another region may not make this change; else two ""."""
     own, (scope, name) = settings.RS3GW_REGION, _register_of(event)
-    share = core.share_from(scope, name, own=own, sender=region_name)
+    share = shares.share_from(scope, name, own=own, sender=region_name)
     if share is None:
         return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
     if share not in agreed(region_name):
@@ -108,8 +108,8 @@ def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     value = event.payload.get("value")
     if value is not None and not isinstance(value, dict):
         return "parked", "its value is not an object"
-    scope, name = core.local_name(scope, name, own=own)
-    why = core.refusal(scope, name, value, registers.read(scope, name))
+    scope, name = shares.local_name(scope, name, own=own)
+    why = shares.refusal(scope, name, value, registers.read(scope, name))
     return ("parked", why) if why else ("", "")
 
 

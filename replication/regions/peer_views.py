@@ -11,10 +11,9 @@ from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY
 from replication.log.peer_views import UnknownBucket
-from replication.regions import pairing, share_agreements, tracing
+from replication.regions import share_agreements
+from replication.regions.connections import pairing
 from replication.regions.copying import copy_answers
-from replication.regions.core.topology import shared_with
-from replication.regions.insight import topology
 from replication.regions.region_endpoints import (
     CHECK_INVITATION,
     COPIES,
@@ -34,6 +33,9 @@ from replication.regions.region_endpoints import (
     SealedKey,
     StrategyQuery,
 )
+from replication.regions.sync_status import topology
+from replication.regions.sync_status.core.rule_loops import shared_with
+from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
 from rs3gw.storage import blobs, commit, rows, selectors
 from rs3gw.storage.blobs import open_held
@@ -147,11 +149,11 @@ def trace(caller: Caller, query: dict[str, Any]) -> dict[str, Any]:
     """Give a member the full trace of a key, and another region only the served version."""
     with parsing_request():
         if not caller.is_member:
-            return tracing.answer_region(caller.region, query)
+            return key_trace.answer_region(caller.region, query)
         version_id = query["version_id"]
-        question = tracing.TraceQuery(
+        question = key_trace.TraceQuery(
             bucket=str(query["bucket"]),
             key=str(query["key"]),
             version_id=None if version_id is None else str(version_id),
         )
-    return dict(tracing.local_report(question))
+    return dict(key_trace.local_report(question))

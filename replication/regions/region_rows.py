@@ -8,7 +8,7 @@ from django.conf import settings
 
 from replication.core.pause import Pause
 from replication.core.rules import OPTION_NAMES, matches_more
-from replication.log import lanes, links, paused_rules
+from replication.log.sending import lanes, link_breakers, paused_rules
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -47,7 +47,7 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
             "pause": None if is_enabled else pause.to_json(),
         },
     )
-    links.probe_soon(links.of_region(name))
+    link_breakers.probe_soon(link_breakers.of_region(name))
 
 
 def _rs3gw_fields(value: Value) -> dict[str, object]:
@@ -135,7 +135,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     if matches_more(former, rule.to_rule()):
         lanes.restart_region_lanes(region.name, rule.bucket)
     if rule.is_enabled:
-        links.probe_soon(links.of_region(region.name))
+        link_breakers.probe_soon(link_breakers.of_region(region.name))
 
 
 def credentials_of(region: ReplicationRegion) -> tuple[str, str]:

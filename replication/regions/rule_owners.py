@@ -13,9 +13,9 @@ from django.apps.registry import Apps
 from django.db.models import QuerySet
 
 from replication.log import bucket_owners, bucket_state, registers
-from replication.log.core.bucket_owners import account_of
+from replication.log.core.owner_periods import account_of
 from replication.models import BucketReplicationConfig, RegisterRevision
-from replication.regions.core.shared_settings import Share, register_of
+from replication.regions.core.shares import Share, register_of
 from rs3gw.storage.models import Bucket
 
 Value = Mapping[str, Any]

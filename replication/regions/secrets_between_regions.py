@@ -12,7 +12,7 @@ from typing import Any
 from django.conf import settings
 
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
-from replication.regions.core import shared_settings
+from replication.regions.core import shares
 from rs3gw.common.crypto import keyring, secretbox
 
 PURPOSE = "object-key"
@@ -20,7 +20,7 @@ PURPOSE = "object-key"
 # The secret field of each kind of register, and the purpose that it is sealed for.
 _REGISTER_SECRETS = {
     "access_key": ("secret", "access-key"),
-    shared_settings.REGION_SCOPE: ("credentials", "s3-credentials"),
+    shares.REGION_SCOPE: ("credentials", "s3-credentials"),
 }
 
 
@@ -38,7 +38,7 @@ def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent
         plain = secretbox.unseal_from_cluster(text, purpose=purpose)
         return secretbox.seal_with(pairing_secret, plain, purpose=purpose)
 
-    return _converted_register(event, shared_settings.exported_name, reseal)
+    return _converted_register(event, shares.exported_name, reseal)
 
 
 def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
@@ -56,7 +56,7 @@ def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> Repl
         plain = secretbox.unseal_with_any(pairing_secrets, text, purpose=purpose)
         return secretbox.seal_for_cluster(plain, purpose=purpose)
 
-    return _converted_register(event, shared_settings.local_name, reseal)
+    return _converted_register(event, shares.local_name, reseal)
 
 
 def _encryption(event: ReplicationEvent) -> Mapping[str, Any]:
@@ -83,7 +83,7 @@ def _converted_register(
         payload |= {"scope": scope, "name": name}
         key = f"{scope}/{name}"
     secret, value = (
-        _REGISTER_SECRETS.get(shared_settings.kind_of(scope, name)),
+        _REGISTER_SECRETS.get(shares.kind_of(scope, name)),
         payload.get("value"),
     )
     if secret is not None and isinstance(value, Mapping):

@@ -15,9 +15,10 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
-from replication.log import registers, transport
+from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.register_writes import CONTROL_SHARD, put_register
+from replication.log.sending import event_transport
+from replication.log.writes.register_writes import CONTROL_SHARD, put_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -25,11 +26,12 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions import pairing_keys, routing, shared_settings
-from replication.regions.core import shared_settings as core
-from replication.regions.core.pairing import Keys
-from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Share, Shares
+from replication.regions import pairing_keys, shared_rows
+from replication.regions.core import shares as core
+from replication.regions.core.pairing_tokens import Keys
+from replication.regions.core.shares import HOMED, SHARED_SCOPE, Decided, Share, Shares
 from replication.regions.region_endpoints import SHARES
+from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage import commit, rows
@@ -74,7 +76,7 @@ class Sharing:
 
 def sharing_with(region: str) -> Sharing:
     ours, theirs = offered_shares(region)
-    return Sharing(sorted(ours), sorted(theirs), shared_settings.decided_of(region))
+    return Sharing(sorted(ours), sorted(theirs), shared_rows.decided_of(region))
 
 
 def receive_offer(region: str, message: Mapping[str, object]) -> Mapping[str, object]:
@@ -118,7 +120,7 @@ def _offer_message(ours: Shares) -> Mapping[str, object]:
 
 def _exchange_offers(region: ReplicationRegion, ours: Shares) -> dict[str, Any]:
     """Send this region's offer and return the other region's; raises `PeerError`."""
-    client = transport.reachable_client(routing.destination_of(region))
+    client = event_transport.reachable_client(region_routes.destination_of(region))
     return call(client, SHARES, dict(_offer_message(ours)))
 
 
@@ -160,7 +162,7 @@ def _publish_again(begun: Collection[Share], author: str) -> None:
 def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
     """Save a rule as this region's own, with the home of its destination."""
     region = ReplicationRegion.objects.filter(name=value["region"]).first()
-    home = "" if region is None else shared_settings.home_of(region)
+    home = "" if region is None else shared_rows.home_of(region)
     value = {**value, "region_home": home, "saved_in": settings.RS3GW_REGION}
     put_register(scope=core.RULE_SCOPE, name=name, value=value, author=author)
 

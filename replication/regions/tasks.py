@@ -2,12 +2,13 @@
 
 from django.conf import settings
 
-from replication.log import link_history
+from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
-from replication.regions import grant_rows, pauses, resending
-from replication.regions.copying import worker
+from replication.regions import grant_rows
+from replication.regions.copying import job_scheduler, resending
 from replication.regions.grants import late_claims
-from replication.regions.insight import canaries, topology
+from replication.regions.pauses import region_pauses
+from replication.regions.sync_status import canaries, topology
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
 
@@ -19,9 +20,9 @@ JOB_EXPIRES_SECONDS = 30.0
 )
 def work_on_jobs(**_: object) -> bool:
     """Continue jobs such as copies and imports, and apply decisions about held deletes."""
-    if not worker.has_work():
+    if not job_scheduler.has_work():
         return True
-    if worker.work():
+    if job_scheduler.work():
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
     return False
 
@@ -44,7 +45,7 @@ def send_canaries(**_: object) -> None:
 @background_task("replication.tasks.take_history", Every(20.0, "take-history"))
 def sample_links(**_: object) -> None:
     """Record the lag and rate of each link, and fetch the reports of other regions."""
-    if link_history.write_samples():
+    if link_samples.write_samples():
         topology.ask_links()
 
 
@@ -53,9 +54,9 @@ def recheck_unconfirmed_keys(**_: object) -> None:
     """Update keys at S3 regions that were sent while too few nodes answered."""
     if UnconfirmedKey.objects.exists():
         # Imported here because the S3 client library is large.
-        from replication.regions.s3_endpoints import unconfirmed
+        from replication.regions.s3_endpoints import key_rechecks
 
-        unconfirmed.recheck_due()
+        key_rechecks.recheck_due()
 
 
 @background_task(
@@ -63,7 +64,7 @@ def recheck_unconfirmed_keys(**_: object) -> None:
 )
 def end_pauses(**_: object) -> None:
     """Resume replication when a timed pause has ended."""
-    pauses.end_expired()
+    region_pauses.end_expired()
 
 
 @background_task(

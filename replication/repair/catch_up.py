@@ -19,11 +19,12 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
-from replication.log import quorum_reads, selectors
-from replication.log.core.applied import AppliedRanges
+from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
-from replication.repair.core.catch_up import Applied, CatchUp, count, lack_of, still_lacking
+from replication.log.status import selectors
+from replication.log.writes import quorum_reads
+from replication.repair.core.catch_up_state import Applied, CatchUp, count, lack_of, still_lacking
 from rs3gw.common import clock, identity, shared_state
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread

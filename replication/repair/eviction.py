@@ -20,10 +20,13 @@ from cluster.services import joining
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.core.events import ReplicationEvent
-from replication.log import bucket_owners, engine, entries, event_log, lanes, progress, selectors
-from replication.log.core.applied import AppliedRanges
-from replication.log.core.progress import may_evict
+from replication.log import bucket_owners, entries, event_log
+from replication.log.core.applied_by_all import may_evict
+from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.errors import ControlError
+from replication.log.sending import lanes
+from replication.log.status import member_progress, selectors
+from replication.log.writes import write_modes
 from replication.models import (
     AppliedActor,
     DestinationKind,
@@ -69,7 +72,7 @@ def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | No
     except IntegrityError:
         return False
     Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination=node.node_id).delete()
-    progress.forget_member(node.node_id)
+    member_progress.forget_member(node.node_id)
     logger.warning("%s is evicted and must join again: %s", node.node_id, reason)
     return True
 
@@ -80,7 +83,7 @@ def evict_by_limit(node: NodeInfo, reason: str) -> bool:
     decides = may_evict(
         registered=len(now.registered),
         reachable=len(now.routable),
-        evicted=len(progress.open_evictions()),
+        evicted=len(member_progress.open_evictions()),
     )
     if not decides:
         logger.warning(
@@ -117,7 +120,7 @@ def end(row: Eviction, outcome: str) -> None:
 
 def end_settled() -> None:
     """End the evictions of nodes that have left, or are back with an empty disk."""
-    for row in progress.open_evictions():
+    for row in member_progress.open_evictions():
         node = cluster_selectors.member(row.node_id)
         if node is None:
             end(row, "left the region")
@@ -129,8 +132,10 @@ def for_gossip() -> dict[str, object]:
     """Return this node's gossip section."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
-    own_progress = progress.own_progress()
-    evicted = {row.node_id: [row.incarnation, row.reason] for row in progress.open_evictions()}
+    own_progress = member_progress.own_progress()
+    evicted = {
+        row.node_id: [row.incarnation, row.reason] for row in member_progress.open_evictions()
+    }
     section: dict[str, object] = {
         "actor": own.actor,
         "incarnation": own.incarnation if own.is_member else 0,
@@ -161,8 +166,8 @@ def save_from_gossip(node_id: str, section: object) -> None:
         _apply_rejoined(node, int(section.get("rejoined", 0)))
         _apply_evictions(node, dict(section.get("evicted", {})))
         _apply_skips(node, dict(section.get("skipped", {})))
-        if node.node_id not in progress.evicted_ids():
-            progress.save_reported(node, section)
+        if node.node_id not in member_progress.evicted_ids():
+            member_progress.save_reported(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
         logger.warning("%s sent malformed frontiers", node_id)
 
@@ -170,7 +175,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
 def _apply_rejoined(node: NodeInfo, incarnation: int) -> None:
     if not incarnation:
         return
-    for row in progress.open_evictions():
+    for row in member_progress.open_evictions():
         if row.node_id == node.node_id and row.incarnation <= incarnation:
             end(row, "joined again")
 
@@ -193,9 +198,9 @@ def _apply_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None
 
 def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None:
     own = cluster_selectors.self_info()
-    if not progress.is_active_member() or incarnation > own.incarnation:
+    if not member_progress.is_active_member() or incarnation > own.incarnation:
         return
-    if incarnation <= _rejoined(own.node_id) or progress.is_rejoining():
+    if incarnation <= _rejoined(own.node_id) or member_progress.is_rejoining():
         return
     logger.warning("this node was evicted by %s, so it joins again: %s", sender.node_id, reason)
     commit.run(lambda: _record_own_eviction(own, reason, sender))
@@ -204,7 +209,7 @@ def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None
 
 def rejoin() -> None:
     """Start to join again, if this node was evicted and has not started yet."""
-    if progress.is_rejoining() and progress.is_active_member():
+    if member_progress.is_rejoining() and member_progress.is_active_member():
         try:
             joining.join()
         except ClusterConflict as error:
@@ -214,7 +219,7 @@ def rejoin() -> None:
 def note_removal(node_id: str) -> None:
     """Treat this node as evicted if it was removed while away: its state may be very old."""
     own = cluster_selectors.read().own
-    if node_id != own.node_id or own.is_member or progress.is_rejoining():
+    if node_id != own.node_id or own.is_member or member_progress.is_rejoining():
         return
     last = next(iter(cluster_selectors.transitions(node_id, limit=1)), None)
     if last is not None and last.reason == REMOVED_WHILE_AWAY:
@@ -242,7 +247,7 @@ def _apply_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
         (int(actor), int(low), int(high))
         for destination in ("", own_id)
         for actor, low, high in skipped.get(destination, [])
-        if int(actor) & ~progress.SHARD_MASK == sender.actor
+        if int(actor) & ~member_progress.SHARD_MASK == sender.actor
     ]
     known = selectors.frontiers()
     missing = [one for one in ranges if known.get(one[0], 0) < one[2]]
@@ -286,7 +291,7 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
         event_log.append(written, shard=shard, position=position)
         return written
 
-    engine.complete(commit.run(change), shard=shard)
+    write_modes.complete(commit.run(change), shard=shard)
 
 
 def _target_bucket(row: QuarantinedVersion) -> Bucket:

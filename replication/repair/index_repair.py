@@ -19,10 +19,11 @@ from django.db import DatabaseError
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.log import backfill, links
 from replication.log.core.envelope import Batch, decode_batch
 from replication.log.member_endpoints import ENTRIES_BY_DOT, Dots, KeyRequest
-from replication.log.quorum_reads import DIFFERING_VERSIONS
+from replication.log.receiving import backfill
+from replication.log.sending import link_breakers
+from replication.log.writes.quorum_reads import DIFFERING_VERSIONS
 from replication.models import DamagedBody
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import clock_shards, commit, damaged_rows, rows, versions
@@ -157,7 +158,9 @@ def is_text(value: object) -> bool:
 
 def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
     """Return what members hold under the dots of damaged rows, and of their key."""
-    members = links.not_skipped(node for node in cluster_selectors.routable() if not node.is_self)
+    members = link_breakers.not_skipped(
+        node for node in cluster_selectors.routable() if not node.is_self
+    )
     dots = Dots(dots=[(row[4], row[5]) for row in damaged])
     by_dot = call_many(members, ENTRIES_BY_DOT.parsed_by(decode_batch), dots)
     batches: list[Batch | None] = [*by_dot.answers.values()]

@@ -7,7 +7,6 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
-from replication.log import backfill, progress, quorum_reads, selectors
 from replication.log.core.body_placement import confirms_copy
 from replication.log.core.envelope import decode_batch
 from replication.log.member_endpoints import (
@@ -38,13 +37,16 @@ from replication.log.member_endpoints import (
     Versions,
     WriterQuery,
 )
-from replication.log.quorum_reads import claims
+from replication.log.receiving import backfill
+from replication.log.status import member_progress, selectors
+from replication.log.writes import quorum_reads
+from replication.log.writes.quorum_reads import claims
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
-from replication.repair.anti_entropy.compare import DOTS_AT_ONCE
+from replication.repair.anti_entropy.index_comparison import DOTS_AT_ONCE
 from rs3gw.common import clock
-from rs3gw.storage import blobs, garbage_collector, rows
+from rs3gw.storage import blobs, rows, unused_bodies
 from rs3gw.storage import selectors as storage_selectors
 
 NAMED_MAX = 500
@@ -68,7 +70,7 @@ class HasNoVote(RequestRefused):
 
 
 def _require_current(caller: Caller) -> None:
-    if progress.is_outdated(caller.node_id):
+    if member_progress.is_outdated(caller.node_id):
         raise Outdated
 
 
@@ -104,7 +106,7 @@ def holding_of(wanted: Mapping[str, int]) -> HeldBodies:
         if confirms_copy(
             is_marked=sha256 in unreliable,
             is_on_disk=blobs.is_installed(sha256),
-            is_named=garbage_collector.is_referenced(sha256),
+            is_named=unused_bodies.is_referenced(sha256),
         )
     ]
     return {"held": held, "present": present}
@@ -141,7 +143,7 @@ def frontier(caller: Caller, query: FrontierQuery) -> dict[str, Any]:
     applied = selectors.highest_applied() if "highest" in query else selectors.frontiers()
     answer: dict[str, Any] = {str(actor): seq for actor, seq in applied.items()}
     if "told" in query and caller.is_member:
-        answer["told"] = progress.last_reported(caller.node_id, query["told"])
+        answer["told"] = member_progress.last_reported(caller.node_id, query["told"])
     return answer
 
 

@@ -14,13 +14,15 @@ from prometheus_client import Counter
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
 from cluster.rpc import call_many
-from cluster.rpc.formats import PARSE_ERRORS
-from replication.log import backfill, consistency, links, quorum_reads
-from replication.log.core.consistency import ReadMode
+from cluster.rpc.body_formats import PARSE_ERRORS
+from replication.log.core.consistency_levels import ReadMode
 from replication.log.core.envelope import Batch
 from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import READ_REGISTERS, ControlSnapshot, RegisterQuery
-from replication.log.selectors import frontiers
+from replication.log.receiving import backfill
+from replication.log.sending import link_breakers
+from replication.log.status.selectors import frontiers
+from replication.log.writes import bucket_consistency, quorum_reads
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import Shortfall
 from rs3gw.common import clock, process_state, shared_state
@@ -83,7 +85,9 @@ def seek_missing_key(bucket: Bucket, key: str) -> bool:
     if not peers:
         return False
     request, endpoint = quorum_reads.question_about(bucket, key), quorum_reads.DIFFERING_VERSIONS
-    replies = call_many(links.not_skipped(peers), endpoint, request, timeout_seconds=ASK_SECONDS)
+    replies = call_many(
+        link_breakers.not_skipped(peers), endpoint, request, timeout_seconds=ASK_SECONDS
+    )
     taken = [_take_key(batch) for batch in replies.answers.values() if batch is not None]
     return _count("key", is_found=any(taken))
 
@@ -104,7 +108,7 @@ def seek_missing_bucket(name: str) -> bool:
         return False
     query = RegisterQuery(bucket=name)
     replies = call_many(
-        links.not_skipped(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
+        link_breakers.not_skipped(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
     )
     taken = [_take_bucket(snapshot) for snapshot in replies.answers.values()]
     return _count("bucket", is_found=any(taken))
@@ -133,7 +137,7 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
         ReadRefused: Too few members answer, and the bucket's reads ask a majority, or this node was
             away and has not caught up yet.
     """
-    if consistency.of(bucket).read == ReadMode.QUORUM:
+    if bucket_consistency.of(bucket).read == ReadMode.QUORUM:
         quorum_reads.refresh(bucket, key)
     elif not catch_up.is_current():
         catch_up.refresh(bucket, key)
@@ -150,14 +154,14 @@ def prepare_listing(bucket: Bucket) -> None:
     """
     if not catch_up.wait_until_current():
         raise ReadRefused(catch_up.NOT_CURRENT)
-    if consistency.of(bucket).read == ReadMode.QUORUM:
+    if bucket_consistency.of(bucket).read == ReadMode.QUORUM:
         catch_up.wait_for_confirmed()
 
 
 def seek_key(bucket: Bucket, key: str) -> bool:
     """Ask the others for a key that is not found here; return whether anything came."""
     # Quorum reads have asked a majority already.
-    return consistency.of(bucket).read != ReadMode.QUORUM and seek_missing_key(bucket, key)
+    return bucket_consistency.of(bucket).read != ReadMode.QUORUM and seek_missing_key(bucket, key)
 
 
 def prepare_condition(bucket: Bucket, key: str) -> None:
@@ -167,7 +171,7 @@ def prepare_condition(bucket: Bucket, key: str) -> None:
         ReadRefused: Too few members answer, and they confirm the bucket's writes, or this node was
             away.
     """
-    if consistency.is_confirmed(bucket):
+    if bucket_consistency.is_confirmed(bucket):
         quorum_reads.refresh(bucket, key)
     else:
         prepare_delete(bucket, key)

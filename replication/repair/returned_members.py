@@ -1,7 +1,7 @@
 """Compares the objects of an evicted member that joins again with those of the region.
 
 The member was down for longer than tombstones are kept, so any of its objects may have been
-deleted. `replication.repair.core.returned_members` decides about each object: most are in the
+deleted. `replication.repair.core.rejoin_decisions` decides about each object: most are in the
 region and stay; one that no member received is written again if it wins, and one that no member
 knows waits in quarantine for an operator. Changes that waited in its log are dropped: sent now,
 they could bring back objects whose deletes the others have forgotten.
@@ -18,11 +18,12 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call
-from replication.log import bucket_state, entries, event_log, progress, selectors
-from replication.log.core.applied import AppliedRanges
+from replication.log import bucket_state, entries, event_log
+from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
+from replication.log.status import member_progress, selectors
 from replication.models import Eviction, MemberFrontier, QuarantinedVersion, ReplicationEventRecord
-from replication.repair.core.returned_members import (
+from replication.repair.core.rejoin_decisions import (
     Answer,
     Fate,
     Known,
@@ -31,11 +32,18 @@ from replication.repair.core.returned_members import (
     uncovers,
 )
 from rs3gw.common import clock, identity
-from rs3gw.storage import attributes, clock_shards, commit, resolution, rows, versions
-from rs3gw.storage.attributes import VersionDot
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    conflict_strategies,
+    rows,
+    version_attributes,
+    versions,
+)
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.siblings import Sibling, winner
 from rs3gw.storage.models import Bucket, KeptBody, ObjectState, ObjectVersion
+from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 300
@@ -67,7 +75,7 @@ def review(node: NodeInfo) -> int:
     Raises:
         PeerError: The member stopped answering; reviewing again is safe.
     """
-    notice = progress.own_eviction()
+    notice = member_progress.own_eviction()
     if notice is None:
         return 0
     context = _review_context(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
@@ -173,8 +181,8 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
     """
     home_ids: dict[str, int] = {}
     applied = selectors.applied()
-    evicted = {row.actor for row in progress.open_evictions()}
-    may_send = not progress.is_rejoining()
+    evicted = {row.actor for row in member_progress.open_evictions()}
+    may_send = not member_progress.is_rejoining()
     answers = []
     for incarnation, key, version_id, writer, number in list(keys)[:KEYS_MAX]:
         name, actor, seq = str(incarnation), int(str(writer)), int(str(number))
@@ -190,14 +198,14 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
             "version": bool(dots),
             "applied": ranges.contains(seq),
             "sends": may_send and logged.exists(),
-            "refuses": actor & ~progress.SHARD_MASK in evicted,
+            "refuses": actor & ~member_progress.SHARD_MASK in evicted,
         }
         answers.append([name for name, is_so in facts.items() if is_so])
     return answers
 
 
 def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
-    best = winner(_same_version(entry), resolution.picker(entry.bucket_id))
+    best = winner(_same_version(entry), conflict_strategies.picker(entry.bucket_id))
     is_own = entry.actor in context.old
     value = ReturnedValue(
         is_own=is_own,
@@ -265,7 +273,7 @@ def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
         entry,
         bucket,
         origin_region=settings.RS3GW_REGION,
-        changes=attributes.read(VersionDot(entry.actor, entry.seq)),
+        changes=version_attributes.read(VersionDot(entry.actor, entry.seq)),
     )
     row = QuarantinedVersion.objects.create(
         bucket=bucket.name,
@@ -305,4 +313,4 @@ def _drop_unsent(notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, 
         chunk = [row_id for row_id, _, _ in dropped[start : start + PAGE_ROWS]]
         ReplicationEventRecord.objects.filter(pk__in=chunk).delete()
     for actor in old:
-        progress.skip(actor, [seq for _, writer, seq in dropped if writer == actor])
+        member_progress.skip(actor, [seq for _, writer, seq in dropped if writer == actor])

@@ -12,9 +12,9 @@ from typing import Any
 
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
-from replication.log import selectors
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
-from replication.log.transport import parse_frontiers
+from replication.log.sending.event_transport import parse_frontiers
+from replication.log.status import selectors
 from replication.repair.eviction import close_gap
 from rs3gw.common import identity, ids
 from rs3gw.common.identity import Identity

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from replication.log import registers
-from replication.log.register_writes import put_register
+from replication.log.writes.register_writes import put_register
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Standing
-from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.models import AlertChannel, AlertRule, AlertStanding
 from rs3gw.common.crypto import secretbox
 

@@ -20,7 +20,7 @@ from django.core.mail import EmailMessage, get_connection
 from cluster import conf
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.regions import addresses
 from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered

@@ -12,10 +12,10 @@ from cluster import certificates
 from cluster import selectors as cluster
 from cluster.core.node import NodeState
 from cluster.services import disk_space
-from replication.log import failures, link_history, selectors
+from replication.log.status import failures, link_samples, selectors
 from replication.models import DestinationKind, LinkState, StorageClass
 from replication.regions.failover import drills
-from replication.repair.healing import report
+from replication.repair.healing import body_health
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.episodes import GAP_SECONDS, Span
@@ -85,13 +85,13 @@ def _of_links(down: Collection[str]) -> dict[Key, float]:
             values["left_alone", name] = 1.0
     for name, count in failures.lanes_given_up().items():
         values["lanes_given_up", name] = count
-    for late in link_history.late_rules(link_history.last_sample()):
+    for late in link_samples.late_rules(link_samples.last_sample()):
         values["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
     return values
 
 
 def _of_node() -> dict[Key, float]:
-    bodies, scrubbed_at = report.summary(), report.last_scrub_at()
+    bodies, scrubbed_at = body_health.summary(), body_health.last_scrub_at()
     ends = (certificates.expiry_seconds(), https_certificate_end())
     values = {
         "certificate_ends": any(0 < end < clock.now() + CERTIFICATE_SECONDS for end in ends),

@@ -6,13 +6,13 @@ from datetime import datetime, timedelta
 
 from django.db.models import Max
 
-from replication.log import link_history
+from replication.log.status import link_samples
 from rs3gw.alerts import mail, measuring
+from rs3gw.alerts.core.alert_message import sentence
+from rs3gw.alerts.core.alert_rules import DEFAULTS, TONES, Rule, make_rule
 from rs3gw.alerts.core.decisions import Standing
 from rs3gw.alerts.core.episodes import episodes
 from rs3gw.alerts.core.measures import MEASURES, format_value
-from rs3gw.alerts.core.messages import sentence
-from rs3gw.alerts.core.rules import DEFAULTS, TONES, Rule, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.alerts.models import (
     AlertChannel,
@@ -270,7 +270,7 @@ def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> C
 
 def is_watching() -> bool:
     """Return whether this node's worker has measured lately."""
-    sample = link_history.last_sample()
+    sample = link_samples.last_sample()
     return sample is not None and clock.utcnow() - sample.at <= FRESH
 
 

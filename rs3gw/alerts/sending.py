@@ -9,10 +9,10 @@ from typing import Any
 from django.conf import settings
 
 from rs3gw.alerts import alert_registers, mail, selectors, webhook
-from rs3gw.alerts.core import messages as core
+from rs3gw.alerts.core import alert_message
+from rs3gw.alerts.core.alert_message import KEPT_SECONDS
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Step
-from rs3gw.alerts.core.messages import KEPT_SECONDS
-from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.errors import PartlyDelivered
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
@@ -30,7 +30,7 @@ _any_waiting = prepared(
 
 def _origin(now: float) -> dict[str, str]:
     return {
-        "at": core.iso_time(now),
+        "at": alert_message.iso_time(now),
         "node": identity.load().node_id,
         "region": settings.RS3GW_REGION,
         "page": f"{mail.admin_url()}alerts/",
@@ -41,10 +41,10 @@ def queue(rule: Rule, step: Step, listeners: Sequence[AlertChannel], now: float)
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
-    document = core.document(rule, step, _origin(now))
+    document = alert_message.document(rule, step, _origin(now))
     for channel in listeners:
         AlertMessage.objects.get_or_create(
-            message_id=core.message_id(channel.name, step),
+            message_id=alert_message.message_id(channel.name, step),
             defaults={"channel": channel.name, "document": document, "created_at": now},
         )
 
@@ -84,7 +84,7 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
         logger.warning("the channel %s missed recipients: %s", channel.name, error.message)
     except Rs3gwError as error:
         message.last_error = error.message
-        message.next_attempt_at = clock.now() + core.retry_seconds(message.attempts)
+        message.next_attempt_at = clock.now() + alert_message.retry_seconds(message.attempts)
         logger.warning("the channel %s did not accept an alert: %s", channel.name, error.message)
     else:
         message.state, message.last_error = MessageState.SENT, ""
@@ -106,7 +106,7 @@ def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str)
 
 def test(channel: AlertChannel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
-    now, message_id = clock.now(), secrets.token_hex(core.ID_DIGITS // 2)
+    now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
     document = {"kind": "test", "text": text, **_origin(now), "alert": None}
     refusal = None

@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
-from replication.log.register_writes import delete_register
+from replication.log.writes.register_writes import delete_register
 from rs3gw.alerts import alert_registers, selectors, sending
-from rs3gw.alerts.core.rules import NAME, NAME_ALLOWED, Rule, check
+from rs3gw.alerts.core.alert_rules import NAME, NAME_ALLOWED, Rule, check
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock

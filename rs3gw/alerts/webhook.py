@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from replication.regions import addresses
-from rs3gw.alerts.core.messages import signature
+from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.common import clock, confirmation, trust
 from rs3gw.common.connection_errors import reason_of

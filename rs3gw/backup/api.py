@@ -5,9 +5,9 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from rs3gw.backup import confirming
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.api_paths import api_path
 from rs3gw.people.core.roles import CONFIRM_NODE
 
 serializer_of(

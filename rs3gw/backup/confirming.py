@@ -9,10 +9,10 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
-from cluster.core.readmission import Occupant
+from cluster.core.readmission_votes import Occupant
 from cluster.services import readmission
 from replication.core.events import EventKind
-from replication.log import selectors as replication
+from replication.log.status import selectors as replication
 from replication.models import CopyJob, DestinationKind, ReplicationEventRecord, StorageClass
 from replication.models.jobs import OPEN_STATES
 from replication.repair import writer_ids
@@ -20,7 +20,7 @@ from rs3gw.common import clock, confirmation, identity
 from rs3gw.common.confirmation import CannotConfirm, Mark
 from rs3gw.notifications.models import Notification
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.versions import history_rules, rules_of
+from rs3gw.s3.lifecycle.version_groups import history_rules, rules_of
 from rs3gw.s3.tiers import classes
 from rs3gw.storage import selectors
 

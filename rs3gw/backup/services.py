@@ -21,7 +21,7 @@ from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, clock_shards, garbage_collector, rows, s3_bodies
+from rs3gw.storage import blobs, clock_shards, rows, s3_bodies, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import ClockShard
 
@@ -60,7 +60,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
     def records() -> Iterator[bytes]:
         yield writer.manifest({**manifest, "secrets": secrets})
         # Bodies that are deleted meanwhile stay until they are written.
-        with garbage_collector.held():
+        with unused_bodies.held():
             with tables.snapshot():
                 yield from tables.dump(writer, has_bodies=has_bodies)
             if has_bodies:
@@ -80,7 +80,7 @@ def _bodies(writer: Writer) -> Iterator[bytes]:
         with path.open("rb") as file:
             yield from writer.body(path.name, _chunks(file))
     for sha256 in s3_bodies.names():
-        is_written = blobs.file_path(sha256).exists() or not garbage_collector.is_referenced(sha256)
+        is_written = blobs.file_path(sha256).exists() or not unused_bodies.is_referenced(sha256)
         chunks = None if is_written else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
@@ -103,7 +103,7 @@ def _body_files() -> Iterator[Path]:
         yield from sorted(directory.glob("*"))
     for path in sorted(blobs.trash_path("any").parent.glob("*")):
         # A body in the trash may have been referenced again.
-        if garbage_collector.is_referenced(path.name):
+        if unused_bodies.is_referenced(path.name):
             yield path
 
 

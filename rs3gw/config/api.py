@@ -12,9 +12,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.common.rest.api_paths import api_path
 from rs3gw.config import services
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import write_yaml

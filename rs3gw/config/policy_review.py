@@ -6,7 +6,7 @@ from rs3gw.config.core.document import BadConfiguration, Fields
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import text_of
 from rs3gw.s3.core.policies import review
-from rs3gw.s3.core.policies.documents import PolicyError
+from rs3gw.s3.core.policies.policy_parser import PolicyError
 
 
 def _policies(fields: Fields) -> dict[tuple[str, ...], Fields]:

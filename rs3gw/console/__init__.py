@@ -1,1 +1,1 @@
-"""The admin site, the status API, metrics and health checks of a node."""
+"""The admin site: overview, navigation, and the pages about the node as a whole."""

@@ -13,7 +13,7 @@ from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
 from replication.core.schedule_text import format_window
-from replication.log import backlog
+from replication.log.writes import member_backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock
 from rs3gw.common.environment.env import Reading, readings
@@ -22,7 +22,7 @@ from rs3gw.common.installation import HOME
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.pages import page, respond
 from rs3gw.storage import selectors
-from rs3gw.storage.core.resolution import parse_strategy
+from rs3gw.storage.core.conflict_winner import parse_strategy
 
 BUCKETS_MAX = 100
 _UNITS = ("_SECONDS", "_BYTES", "")
@@ -53,7 +53,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "title": "Settings",
         "sections": [(title, list(group)) for title, group in sections],
         "limits": [_limit(row) for row in BandwidthLimit.objects.all()],
-        "backpressure": backlog.default_limits(),
+        "backpressure": member_backlog.default_limits(),
         "buckets": _buckets_with_settings()[:BUCKETS_MAX],
     }
     return respond(request, "console/settings.html", context)

@@ -8,11 +8,11 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
 from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
-from rs3gw.console.core.buttons import Button
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion

@@ -7,8 +7,8 @@ from itertools import chain
 from django.http import HttpRequest, HttpResponse
 from django.urls import NoReverseMatch, reverse
 
-from cluster.services import tokens
-from replication.log import failures
+from cluster.services import join_tokens
+from replication.log.status import failures
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common.web.pages import page, respond
 
@@ -237,7 +237,7 @@ def open_decisions() -> dict[str, int]:
     undecided = failures.undecided()
     return {
         "admin:alerts": alerts.firing_count(),
-        "admin:nodes": tokens.waiting_count(),
+        "admin:nodes": join_tokens.waiting_count(),
         **{page: undecided.get(model, 0) for model, page in DECISIONS.items()},
     }
 

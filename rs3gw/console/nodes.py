@@ -20,26 +20,27 @@ from cluster.models import PeerView
 from cluster.services import (
     disk_space,
     foreign_seeds,
+    join_tokens,
     leave_progress,
     leaving,
     reachability,
     secret_rotation,
-    tokens,
 )
-from replication.log import failures, placement
+from replication.log import body_holders
 from replication.log.core import body_placement
 from replication.log.core.body_placement import Load, Plan
+from replication.log.status import failures
 from replication.models import JobKind
-from replication.regions.core.node_removal import Step
-from replication.regions.insight import node_removal
-from replication.repair.healing import worker
+from replication.regions.outages import node_removal
+from replication.regions.outages.core.removal_effects import Step
+from replication.repair.healing import healing_jobs
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.common.web.buttons import Button, open_list
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.console.core.buttons import Button, open_list
-from rs3gw.console.core.overview_states import NodeFacts
-from rs3gw.console.states import node_facts
 from rs3gw.console.tiles import Tile
+from rs3gw.monitoring.core.state_facts import NodeFacts
+from rs3gw.monitoring.link_and_node_states import node_facts
 from rs3gw.storage.selectors import whole_usage
 
 SCARCE_PERCENT = 10
@@ -75,8 +76,8 @@ MORE_PAGES = (
     open_list("Removed nodes", "cluster_removednode"),
 )
 NEWCOMER_STEPS: dict[str, tuple[Callable[..., object], str]] = {
-    "approve": (tokens.approve, "The node is approved and joins within a few seconds."),
-    "refuse": (tokens.refuse, "The node was refused, and its token no longer works."),
+    "approve": (join_tokens.approve, "The node is approved and joins within a few seconds."),
+    "refuse": (join_tokens.refuse, "The node was refused, and its token no longer works."),
 }
 
 
@@ -127,7 +128,7 @@ class Row:
 @page("nodes/", "nodes")
 @permission_required("cluster.view_node", raise_exception=True)
 def show(request: HttpRequest) -> HttpResponse:
-    plan, rows = placement.current(), _rows()
+    plan, rows = body_holders.current(), _rows()
     warnings = [
         selectors.closed_because(),
         *foreign_seeds.problems(),
@@ -138,7 +139,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "title": "Nodes",
         "tiles": [_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
         "rows": rows,
-        "newcomers": tokens.waiting(),
+        "newcomers": join_tokens.waiting(),
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
         "more": MORE_PAGES,
@@ -162,7 +163,7 @@ def _rows() -> list[Row]:
     members = selectors.members()
     names, views = reachability.matrix()
     by_name = {node.node_id: node for node in members}
-    shares = _shares(placement.current(), settings.RS3GW_REPLICATION_FACTOR)
+    shares = _shares(body_holders.current(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = whole_usage()
     db_rows = selectors.snapshot().rows
     rows = []
@@ -231,7 +232,7 @@ def _note(node: NodeInfo) -> str:
         return "" if run is None else f"{run.step}: {run.done:,} of {run.total:,}"
     if node.waits_because:
         return node.waits_because
-    row, plan = selectors.snapshot().rows.get(node.node_id), placement.current()
+    row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current()
     if node.liveness != Liveness.FAILED or row is None or not node.is_member:
         return ""
     if node.node_id in plan.given_up:
@@ -347,7 +348,7 @@ def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
     elif step is Step.RESUME:
         leaving.cancel_leave()
     elif step is Step.REBUILD:
-        worker.start_walk(JobKind.AUDIT, "asked for", placement.current(), author=author)
+        healing_jobs.start_walk(JobKind.AUDIT, "asked for", body_holders.current(), author=author)
     else:
         is_forced = "force" in request.POST
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)

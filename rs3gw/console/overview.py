@@ -15,32 +15,26 @@ from django.http import HttpRequest, HttpResponse
 
 from cluster import certificates
 from cluster import selectors as cluster
-from cluster.core import shared_settings
-from cluster.services import foreign_seeds, tokens
-from replication.core.failures import Cause
-from replication.core.link_history import Figures
-from replication.log import (
-    backlog,
-    consistency,
-    failures,
-    link_history,
-    link_reports,
-    rpo_targets,
-    throttling,
-)
-from replication.log import selectors as replication
+from cluster.core import region_wide_settings
+from cluster.services import foreign_seeds, join_tokens
+from replication.core.failure_causes import Cause
+from replication.core.link_figures import Figures
 from replication.log.core.backpressure import decide
-from replication.log.link_history import History
+from replication.log.sending import throttling
+from replication.log.status import failures, link_reports, link_samples, rpo_targets
+from replication.log.status import selectors as replication
+from replication.log.status.link_samples import History
+from replication.log.writes import bucket_consistency, member_backlog
 from replication.models import RefusedBucket, ReplicationRegion
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, confirmation, identity, shared_state
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.buttons import Button, retry_parked
 from rs3gw.common.web.pages import respond
 from rs3gw.console import refusals, replication_map, work
-from rs3gw.console.core.buttons import Button, retry_parked
 from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
-from rs3gw.console.core.findings import (
+from rs3gw.console.core.headline_and_findings import (
     TONES_WORST_FIRST,
     Finding,
     Signals,
@@ -49,12 +43,12 @@ from rs3gw.console.core.findings import (
     verdict,
     waits,
 )
-from rs3gw.console.core.overview_states import LinkFacts
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risks, unconfirmed
-from rs3gw.console.states import link_facts, node_facts, reported_links
 from rs3gw.console.task_findings import task_findings
 from rs3gw.console.tiles import overview_tiles
+from rs3gw.monitoring.core.state_facts import LinkFacts
+from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
 
 LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
 # How far back the chart of lag may look.
@@ -87,7 +81,7 @@ def show(request: HttpRequest) -> HttpResponse:
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     links = sorted(link_facts(lanes, reported_links(reports, nodes)), key=_worst_first)
     links_shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
-    last_hour = link_history.read(
+    last_hour = link_samples.read(
         HOUR_SECONDS, links=[link.key for link in links[:links_shown] if not link.node]
     )
     links = _with_limit_of_rule(_with_targets_and_limits(links, last_hour))
@@ -100,7 +94,7 @@ def show(request: HttpRequest) -> HttpResponse:
     seconds = request.GET.get("seconds", "")
     span_seconds = next((span for span, _ in SPANS if str(span) == seconds), HOUR_SECONDS)
     lag, lag_empty = _lag_by_link(
-        last_hour if span_seconds == HOUR_SECONDS else link_history.read(span_seconds)
+        last_hour if span_seconds == HOUR_SECONDS else link_samples.read(span_seconds)
     )
     context = {
         "title": "Overview",
@@ -195,7 +189,7 @@ def _lag_by_link(history: History) -> tuple[Chart | None, str]:
         return None, "No link had anything to send in this period."
     lags = {
         name: list(map(_lag, steps))
-        for (_, name), steps in islice(history.links.items(), link_history.LINKS_MAX)
+        for (_, name), steps in islice(history.links.items(), link_samples.LINKS_MAX)
     }
     return lag_chart(history.at, lags, settings.RS3GW_LAG_TARGET_SECONDS), ""
 
@@ -204,7 +198,7 @@ def _lag_by_link(history: History) -> tuple[Chart | None, str]:
 
 
 def _signals() -> Signals:
-    conflicts, sample = failures.open_conflicts(), link_history.last_sample()
+    conflicts, sample = failures.open_conflicts(), link_samples.last_sample()
     is_idle = sample is not None and clock.utcnow() - sample.at > IDLE_AFTER
     # An unconfirmed node records no samples.
     has_run = confirmation.is_confirmed() and (
@@ -225,13 +219,13 @@ def _signals() -> Signals:
         conflicts=conflicts.count,
         conflicts_since=conflicts.oldest_at,
         pressure=_pressure(),
-        degraded=consistency.degraded_buckets(),
+        degraded=bucket_consistency.degraded_buckets(),
         differs_from=failures.differs_from(),
-        newcomers=tokens.waiting_count(),
+        newcomers=join_tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.problems()), ""),
         certificate=certificates.problem(),
-        differing_settings=shared_settings.describe(cluster.differing_settings()),
-        late_rule=_late_rule(link_history.late_rules(sample)),
+        differing_settings=region_wide_settings.describe(cluster.differing_settings()),
+        late_rule=_late_rule(link_samples.late_rules(sample)),
         parked=_refused(),
         refusals=list(refusals.of_other_regions()),
     )
@@ -292,8 +286,8 @@ def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
 
 def _pressure() -> str:
     """Return what applications notice of nodes that are behind, "" for nothing."""
-    waiting = backlog.current()
-    decision = decide(waiting, backlog.default_limits())
+    waiting = member_backlog.current()
+    decision = decide(waiting, member_backlog.default_limits())
     if not decision.exceeds_soft_limit:
         return ""
     age = format_duration(waiting.age_seconds)

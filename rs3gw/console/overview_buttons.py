@@ -9,7 +9,9 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from replication.log import bandwidth, failures, operator_actions
+from replication.log.sending import operator_actions
+from replication.log.status import failures
+from replication.log.writes import bandwidth_limits
 from replication.models import Delivery, Lane
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
 from rs3gw.common.web.undo import Undo, show_success
@@ -21,7 +23,7 @@ LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {
     "retry": (operator_actions.retry_lane, "Trying the link to {} now.", ""),
 }
 LIMIT_ACTIONS = {
-    "lift": (bandwidth.LIFT_SECONDS_DEFAULT, "Lifted the limit for an hour.", "restore"),
+    "lift": (bandwidth_limits.LIFT_SECONDS_DEFAULT, "Lifted the limit for an hour.", "restore"),
     "restore": (0, "The limit applies again.", "lift"),
 }
 PARKED_MAX = 10_000
@@ -59,7 +61,7 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
     seconds, success, undo_action = LIMIT_ACTIONS[action]
     with errors_as_messages(request):
         author = request.user.get_username()
-        bandwidth.lift_limit(scope=scope, name=name, seconds=seconds, author=author)
+        bandwidth_limits.lift_limit(scope=scope, name=name, seconds=seconds, author=author)
         undo = Undo(reverse("admin:limit", args=[undo_action]), "limit", limit)
         show_success(request, success, undo)
     return redirect_back(request)

@@ -5,8 +5,8 @@ from urllib.parse import urlencode
 
 from replication.models import RefusedBucket
 from replication.regions.openings import selectors
-from rs3gw.console.core.buttons import Button, open_list
-from rs3gw.console.core.findings import Finding
+from rs3gw.common.web.buttons import Button, open_list
+from rs3gw.console.core.headline_and_findings import Finding
 
 SHOWN_MAX = 5
 

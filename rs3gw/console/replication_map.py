@@ -6,13 +6,13 @@ from urllib.parse import quote
 
 from django.conf import settings
 
-from replication.log.link_reports import LinkReport
+from replication.log.status.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.findings import TONES_WORST_FIRST, changes
+from rs3gw.console.core.headline_and_findings import TONES_WORST_FIRST, changes
 from rs3gw.console.core.map_drawing import RING_MAX, Matrix, Place, Ring, Route, matrix, ring
-from rs3gw.console.core.overview_states import LinkFacts, LinkState, NodeFacts
-from rs3gw.console.states import facts_of
+from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
+from rs3gw.monitoring.link_and_node_states import facts_of
 
 NODE_PAGE = "admin:nodes"
 REGION_PAGE = "admin:replication_replicationregion_changelist"

@@ -8,19 +8,19 @@ from django.conf import settings
 from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
-from replication.regions import pauses
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.core.failover import Phase
-from replication.regions.failover import decisions, drills, plan
-from replication.repair.healing import report
+from replication.regions.failover import drills, main_sites, takeover_plan
+from replication.regions.failover.core import Phase
+from replication.regions.pauses import region_pauses
+from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.common import clock, confirmation
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.buttons import OPEN_NODES, Button, open_list, resume_regions
 from rs3gw.console import nodes
-from rs3gw.console.core.buttons import OPEN_NODES, Button, open_list, resume_regions
-from rs3gw.console.core.findings import Finding, changes
-from rs3gw.console.core.overview_states import LinkFacts
+from rs3gw.console.core.headline_and_findings import Finding, changes
 from rs3gw.console.work import Work
+from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
@@ -61,7 +61,7 @@ def _first_names(names: Sequence[str]) -> str:
 
 def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     regions_by_pause: dict[Pause, list[str]] = defaultdict(list)
-    for name, pause in pauses.current().items():
+    for name, pause in region_pauses.current().items():
         regions_by_pause[pause].append(name)
     for pause, names in regions_by_pause.items():
         count = sum(k.waiting for k in links if k.kind == "region" and k.destination in names)
@@ -83,18 +83,20 @@ def _failover() -> Iterator[Finding]:
         if drill.state == drills.FAILED:
             headline = f"The fail-over drill with {region} failed"
             yield Finding("warn", headline, drill.problem, [button])
-    for region, by_bucket in decisions.by_region().items():
+    for region, by_bucket in main_sites.by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
         if unfinished := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:
             headline = f"The fail-over to {unfinished[0].main} is not finished"
-            yield Finding("warn", headline, plan.status_of(unfinished[0], region), [button])
+            yield Finding(
+                "warn", headline, takeover_plan.status_of(unfinished[0], region), [button]
+            )
         elif held := [one.bucket for one in real if one.main_now == region]:
             detail = f"Their main site is {region}. Reads are still answered here."
             yield Finding("info", f"Writes are held for {_first_names(held)}", detail, [button])
 
 
 def _copies() -> Iterator[Finding]:
-    summary = report.summary()
+    summary = body_health.summary()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
         button = open_list("Show them", model)

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskState, TaskStatus
 from rs3gw.common.units import format_duration
-from rs3gw.console.core.buttons import Button
-from rs3gw.console.core.findings import Finding
+from rs3gw.common.web.buttons import Button
+from rs3gw.console.core.headline_and_findings import Finding
 
 OPEN_TASKS = Button("Open tasks", "admin:tasks", permission="cluster.view_node")
 # The headline for one task and for several, and what to do.

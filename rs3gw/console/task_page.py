@@ -10,7 +10,7 @@ from rs3gw.common.background_tasks.task_states import PROBLEM_STATES, TaskState
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import exact_duration
 from rs3gw.common.web.pages import page, respond
-from rs3gw.console import task_list
+from rs3gw.monitoring import task_list
 
 TONES: dict[str, str] = {
     **dict.fromkeys(PROBLEM_STATES, "bad"),

@@ -5,13 +5,13 @@ from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.core.link_history import Figures
-from replication.log.link_history import History
+from replication.core.link_figures import Figures
+from replication.log.status.link_samples import History
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.charts import Spark, spark
-from rs3gw.console.core.findings import Signals
-from rs3gw.console.core.overview_states import LinkFacts
+from rs3gw.console.core.headline_and_findings import Signals
+from rs3gw.monitoring.core.state_facts import LinkFacts
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,12 +21,12 @@ from cluster.models import LeaveRun
 from cluster.services import leaving
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
-from replication.regions.importing import imports
+from replication.regions.importing import import_jobs
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
-from rs3gw.console.core.buttons import Button
 
 ENDED_MAX = 10
 OPEN_MAX = 200
@@ -187,7 +187,7 @@ def _copy(job: CopyJob) -> dict[str, Any]:
         done, total, unit = job.done_objects, job.total_objects, "objects"
     fields = _job(job) | {"done": done, "total": total, "unit": unit, "failures": job.left}
     # An import that has copied everything waits until somebody finishes it.
-    if advice := imports.advice_of(job):
+    if advice := import_jobs.advice_of(job):
         actions = ("finish", *fields["actions"])
         return fields | {"title": f"{job}. {advice}", "seconds_left": None, "actions": actions}
     return fields | {"rate_per_second": done / job.worked_seconds if job.worked_seconds else 0.0}
@@ -240,7 +240,9 @@ KINDS = {
         {"cancel": lambda run, author: leaving.cancel_leave()},
         open_states=("waiting", "running"),
     ),
-    "copy": Kind(CopyJob, "replication.change_copyjob", _copy, {**STEER, "finish": imports.finish}),
+    "copy": Kind(
+        CopyJob, "replication.change_copyjob", _copy, {**STEER, "finish": import_jobs.finish}
+    ),
     "healing": Kind(HealingJob, "replication.change_healingjob", _healing, STEER),
     "comparison": Kind(Comparison, "replication.change_comparison", _comparison, STEER),
 }

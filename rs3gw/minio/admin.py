@@ -10,7 +10,7 @@ from django.http import HttpRequest, HttpResponse
 from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
-from replication.regions.importing import imports
+from replication.regions.importing import import_jobs
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import RateField
@@ -104,6 +104,6 @@ def move(request: HttpRequest) -> HttpResponse:
         "may_import": may_import,
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
-        "jobs": [(job, bool(imports.advice_of(job))) for job in jobs],
+        "jobs": [(job, bool(import_jobs.advice_of(job))) for job in jobs],
     }
     return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

@@ -3,12 +3,12 @@
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.web.api_access import Access
-from rs3gw.common.web.api_operations import Data, operation, serializer_of
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_access import Access
+from rs3gw.common.rest.api_operations import Data, operation, serializer_of
+from rs3gw.common.rest.api_paths import api_path
 from rs3gw.minio import services
+from rs3gw.minio.import_report import Item, Report
 from rs3gw.minio.import_request import MinioOrderSerializer, Order
-from rs3gw.minio.report import Item, Report
 
 serializer_of(Item, "MinioItem")
 ReportSerializer = serializer_of(Report, "MinioReport")

@@ -12,10 +12,10 @@ from typing import Any
 from replication.log import registers
 from rs3gw.common import clock
 from rs3gw.minio.core.exports import Iam, Key, Principal
-from rs3gw.minio.core.policies import convert
+from rs3gw.minio.core.policy_conversion import convert
+from rs3gw.minio.import_report import Item, Report, Result, Skipped
 from rs3gw.minio.import_request import Order
-from rs3gw.minio.report import Item, Report, Result, Skipped
-from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.s3.accounts.core import checks
 
 
@@ -79,14 +79,14 @@ class IdentityImport:
 
     def _policy(self, item: Item, document: str) -> None:
         users.raise_if_problem(checks.policy_name_problem(item.name))
-        if self._must_create(item, policies.POLICY_SCOPE, document=document):
-            policies.put_policy(item.name, document, author=self.order.author)
+        if self._must_create(item, groups_and_policies.POLICY_SCOPE, document=document):
+            groups_and_policies.put_policy(item.name, document, author=self.order.author)
 
     def _group(self, item: Item, group: Principal, attached: list[str]) -> None:
         users.raise_if_problem(checks.group_name_problem(item.name))
         values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
-        if self._must_create(item, policies.GROUP_SCOPE, **values):
-            policies.put_group(item.name, **values, author=self.order.author)
+        if self._must_create(item, groups_and_policies.GROUP_SCOPE, **values):
+            groups_and_policies.put_group(item.name, **values, author=self.order.author)
 
     def _user(self, item: Item, user: Principal, attached: list[str], groups: list[str]) -> None:
         name, account, author = item.name, self.order.name, self.order.author

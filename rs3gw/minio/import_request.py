@@ -6,7 +6,7 @@ from typing import Any
 
 from rest_framework import serializers
 
-from rs3gw.common.web.api_operations import Serializer
+from rs3gw.common.rest.api_operations import Serializer
 
 _ARCHIVE = "The ZIP file of `mc admin cluster {} export`, in base64."
 

@@ -8,16 +8,17 @@ from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import ReplicationRegion
-from replication.regions import region_rows, region_writes
+from replication.regions import region_rows
+from replication.regions.connections import region_writes
 from replication.regions.destinations import minio_connections
-from rs3gw.minio.buckets import import_buckets
+from rs3gw.minio.bucket_import import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.core.notification_rules import target_names
-from rs3gw.minio.core.policies import GENERAL_DIFFERENCES
+from rs3gw.minio.core.policy_conversion import GENERAL_DIFFERENCES
 from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.minio.identities import IdentityImport
+from rs3gw.minio.import_report import Report, Result
 from rs3gw.minio.import_request import Order
-from rs3gw.minio.report import Report, Result
 from rs3gw.minio.target_import import import_targets
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
@@ -80,7 +81,7 @@ def _read_minio(order: Order, endpoint: str) -> tuple[set[str], ServerConfig | N
     """Return the names of MinIO's buckets, and its configuration if it shows that."""
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
-    from replication.regions.s3_endpoints.endpoint import Access, open_client
+    from replication.regions.s3_endpoints.endpoint_client import Access, open_client
     from replication.regions.s3_endpoints.errors import translated
 
     access = Access(

@@ -8,10 +8,10 @@ from cluster import selectors as cluster
 from replication.log import registers
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.server_config import KINDS, ServerConfig
+from rs3gw.minio.import_report import Item, Report, Result, Skipped
 from rs3gw.minio.import_request import Order
-from rs3gw.minio.report import Item, Report, Result, Skipped
 from rs3gw.notifications import clients, status, targets
-from rs3gw.notifications.core import targets as core
+from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.models import NotificationTarget
 
 _OWN_MACHINE = ("localhost", "127.0.0.1", "::1")
@@ -30,7 +30,7 @@ def import_targets(
             else:
                 changes = _changes(order, item, stored, fields or {})
             if changes:
-                _check(name, (stored.to_fields() if stored else core.DEFAULTS), changes)
+                _check(name, (stored.to_fields() if stored else target_settings.DEFAULTS), changes)
                 if not report.is_dry_run:
                     targets.save(name, changes, author=order.author)
 
@@ -65,12 +65,14 @@ def _changes(
         raise Skipped(f"It exists here. Let the account {order.name} use it, and import again.")
     item.result = Result.EXISTS
     changes: dict[str, Any] = {}
-    kind, is_unused = core.kind_of(stored.endpoint), not status.of(stored).buckets
-    if stored.message_format == core.S3 and is_unused:
-        is_list = kind == "redis" and fields.get("message_format") == core.MINIO_ACCESS
-        changes["message_format"] = core.MINIO_ACCESS if is_list else core.MINIO
+    kind, is_unused = target_settings.kind_of(stored.endpoint), not status.of(stored).buckets
+    if stored.message_format == target_settings.S3 and is_unused:
+        is_list = kind == "redis" and fields.get("message_format") == target_settings.MINIO_ACCESS
+        changes["message_format"] = (
+            target_settings.MINIO_ACCESS if is_list else target_settings.MINIO
+        )
         item.notes.append("The import switches it to MinIO's message format.")
-    elif stored.message_format == core.S3:
+    elif stored.message_format == target_settings.S3:
         item.notes.append(
             "Buckets here use it, so it keeps S3's message format: without EventName, Key, "
             "contentType and userMetadata. Choose the format minio if its receiver needs them."
@@ -94,8 +96,10 @@ def _check(name: str, before: Mapping[str, Any], changes: Mapping[str, Any]) -> 
     """Raise the errors of saving a target, so that the dry run shows them."""
     if older := cluster.nodes_without(targets.FORMATS):
         raise Skipped(f"Upgrade {', '.join(older)} first: it cannot send MinIO's format.")
-    fields = core.checked(name, {field: changes.get(field, before[field]) for field in before})
-    kind = core.kind_of(fields["endpoint"])
+    fields = target_settings.checked(
+        name, {field: changes.get(field, before[field]) for field in before}
+    )
+    kind = target_settings.kind_of(fields["endpoint"])
     clients.require_library(kind)
     if changes.get("token"):
-        core.check_token(changes["token"], kind)
+        target_settings.check_token(changes["token"], kind)

@@ -14,7 +14,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.targets import DEFAULTS, FORMATS, HELP
+from rs3gw.notifications.core.target_settings import DEFAULTS, FORMATS, HELP
 from rs3gw.notifications.models import NotificationTarget
 
 CHANGE = "notifications.change_notificationtarget"

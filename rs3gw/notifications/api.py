@@ -7,11 +7,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, operation, serializer_of
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, operation, serializer_of
+from rs3gw.common.rest.api_paths import api_path
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.targets import FORMATS, HELP
+from rs3gw.notifications.core.target_settings import FORMATS, HELP
 from rs3gw.notifications.status import TargetStatus
 
 StatusSerializer = serializer_of(

@@ -23,13 +23,13 @@ from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
-from rs3gw.notifications.core.messages import Facts
+from rs3gw.notifications.core.event_filters import Rule, rules_in
+from rs3gw.notifications.core.event_messages import Facts
 from rs3gw.notifications.core.minio_messages import user_metadata
-from rs3gw.notifications.core.rules import Rule, rules_in
-from rs3gw.notifications.core.targets import S3
+from rs3gw.notifications.core.target_settings import S3
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import commit, rows
-from rs3gw.storage.core.attributes import Mark
+from rs3gw.storage.core.attribute_merging import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket

@@ -19,8 +19,8 @@ from rs3gw.common import clock, confirmation, trust
 from rs3gw.common.connection_errors import sentence_of
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications.core.messages import Message, as_json
-from rs3gw.notifications.core.targets import (
+from rs3gw.notifications.core.event_messages import Message, as_json
+from rs3gw.notifications.core.target_settings import (
     MINIO,
     S3,
     SCHEMES,

@@ -19,11 +19,11 @@ from cluster import selectors as cluster
 from rs3gw.common import clock, database, hlc, identity, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
-from rs3gw.notifications import clients, peers, queue, recovery
+from rs3gw.notifications import clients, queue, queue_sync, recovery
+from rs3gw.notifications.core.event_messages import Facts, Message, event_message
 from rs3gw.notifications.core.holding import Hold
-from rs3gw.notifications.core.messages import Facts, Message, event_message
 from rs3gw.notifications.core.minio_messages import minio_message
-from rs3gw.notifications.core.targets import S3
+from rs3gw.notifications.core.target_settings import S3
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.notifications.targets import TARGETS_MAX
 
@@ -87,7 +87,7 @@ def take_turn(name: str) -> None:
     if target is None or cluster.closed_because():
         return
     # A node that was stopped takes the others for failed, while they have sent what it still has.
-    region = peers.exchange(name, asks_failed=not cluster.is_quorum_available())
+    region = queue_sync.exchange(name, asks_failed=not cluster.is_quorum_available())
     queue.trim(target)
     now = clock.now()
     if not target.is_enabled:
@@ -114,7 +114,7 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
     ends_at, send = clock.monotonic() + TURN_SECONDS, None
     with ExitStack() as stack:
         while unchanged.update(sending_until=clock.now() + LEASE_SECONDS):
-            region = peers.exchange(target.name, waits_for_silent=False)
+            region = queue_sync.exchange(target.name, waits_for_silent=False)
             sendable = _sendable(target.name, region)
             is_over = clock.monotonic() > ends_at or stopping.is_stopping()
             must_yield = any(other < identity.load().node_id for other in region.senders)
@@ -131,7 +131,7 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
                 clock.sleep(REST_SECONDS)
 
 
-def _sendable(name: str, region: peers.RegionQueue) -> list[queue.Item]:
+def _sendable(name: str, region: queue_sync.RegionQueue) -> list[queue.Item]:
     """Return the head of a queue, up to the first event that has to wait for a member."""
     hold, now = _holds.setdefault(name, Hold()), clock.now()
     is_whole_queue = len(region.head) < queue.HEAD_ROWS
@@ -151,7 +151,7 @@ def _send_batch(
     target: NotificationTarget,
     items: list[queue.Item],
     send: clients.Send,
-    region: peers.RegionQueue,
+    region: queue_sync.RegionQueue,
 ) -> None:
     ends_at, sent = clock.monotonic() + BATCH_SECONDS, []
     try:

@@ -5,7 +5,7 @@ from typing import Any
 from django.conf import settings
 from django.db import models
 
-from rs3gw.notifications.core.targets import DEFAULTS, EVERY_ACCOUNT, S3
+from rs3gw.notifications.core.target_settings import DEFAULTS, EVERY_ACCOUNT, S3
 
 SECRET_PURPOSE = "notification-target"  # noqa: S105  (names what is sealed)
 

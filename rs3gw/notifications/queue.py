@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypedDict
 
 from django.db.models import F, QuerySet
 
-from replication.log.core.applied import AppliedRanges
+from replication.log.core.applied_sequences import AppliedRanges
 from rs3gw.common import clock, database, hlc
 from rs3gw.notifications.models import Notification, NotificationTarget, Stream
 from rs3gw.storage import commit

@@ -11,16 +11,18 @@ from functools import partial
 from django.db.models import F, Max
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_state, bucket_writes, entries, event_log, progress
+from replication.log import bucket_state, entries, event_log
+from replication.log.status import member_progress
+from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
 from rs3gw.common import clock, hlc, identity, stopping
 from rs3gw.notifications import capture, queue
-from rs3gw.notifications.core.messages import Facts
-from rs3gw.notifications.core.rules import Rule, rules_in
+from rs3gw.notifications.core.event_filters import Rule, rules_in
+from rs3gw.notifications.core.event_messages import Facts
 from rs3gw.notifications.models import LogScan, NotificationTarget
 from rs3gw.notifications.queue import Item
 from rs3gw.storage import clock_shards, commit, rows, selectors
-from rs3gw.storage.core.attributes import Mark
+from rs3gw.storage.core.attribute_merging import Mark
 from rs3gw.storage.core.objects import MODIFIED_MS
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, ClockShard, ObjectVersion
@@ -55,7 +57,7 @@ def on_rules_saved(incarnation: str, stamp: Stamp) -> None:
 
 def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
     """Plan a scan, in the transaction that stores the rules of a bucket or a target."""
-    is_own = stamp.actor & ~progress.SHARD_MASK == identity.load().actor
+    is_own = stamp.actor & ~member_progress.SHARD_MASK == identity.load().actor
     if is_own or not ClockShard.objects.filter(position__gt=0).exists():
         return
     # Wait for running writes. All later ones see what this transaction stores.
@@ -106,7 +108,7 @@ def _count_trimmed(scan: LogScan) -> Counter[str]:
         # The rules that this node had already have queued their events.
         known = history.at(scan.since_hlc) if scan.bucket else ()
         versions = ObjectVersion.objects.filter(bucket=bucket, hlc__gt=scan.since_hlc)
-        for actor, last_trimmed in progress.own_settled().items():
+        for actor, last_trimmed in member_progress.own_settled().items():
             trimmed = versions.filter(actor=actor, seq__lte=last_trimmed)
             for key, written_hlc in trimmed.values_list("key", "hlc").iterator():
                 wanted = _targets_of(history.at(written_hlc), key) - _targets_of(known, key)

@@ -7,8 +7,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from rs3gw.common import clock, hlc
 from rs3gw.notifications import queue
-from rs3gw.notifications.core.rules import rules_in
-from rs3gw.notifications.core.targets import kind_of
+from rs3gw.notifications.core.event_filters import rules_in
+from rs3gw.notifications.core.target_settings import kind_of
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES

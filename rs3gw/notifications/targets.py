@@ -5,16 +5,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster import selectors as cluster
-from replication.log import engine, register_writes, registers
+from replication.log import registers
+from replication.log.writes import register_writes, write_modes
 from replication.models import Register
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications import clients, peers, queue, recovery, status
-from rs3gw.notifications.core import targets as core
-from rs3gw.notifications.core.messages import test_message
+from rs3gw.notifications import clients, queue, queue_sync, recovery, status
+from rs3gw.notifications.core import target_settings
+from rs3gw.notifications.core.event_messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
-from rs3gw.notifications.core.targets import BadTarget
+from rs3gw.notifications.core.target_settings import BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.storage.core.siblings import Stamp
 
@@ -49,11 +50,17 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     former = known.get(name)
     if former is None and len(known) >= TARGETS_MAX:
         raise BadTarget(f"There are {TARGETS_MAX} targets already. Delete one first.")
-    before = former.to_fields() if former else core.DEFAULTS
-    fields = core.checked(name, {field: changes.get(field, before[field]) for field in before})
-    kind = core.kind_of(fields["endpoint"])
+    before = former.to_fields() if former else target_settings.DEFAULTS
+    fields = target_settings.checked(
+        name, {field: changes.get(field, before[field]) for field in before}
+    )
+    kind = target_settings.kind_of(fields["endpoint"])
     clients.require_library(kind)
-    for account in {*fields["accounts"]} - {*before["accounts"], "root", core.EVERY_ACCOUNT}:
+    for account in {*fields["accounts"]} - {
+        *before["accounts"],
+        "root",
+        target_settings.EVERY_ACCOUNT,
+    }:
         user = registers.read("s3_user", account)
         if user is None or user["account_id"] not in ("", account):
             raise BadTarget(f"There is no account {account}.", "accounts")
@@ -61,12 +68,14 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
     if token := _token_after(changes, former, kind):
         fields[_TOKEN] = secretbox.seal_for_cluster(token.encode(), purpose=SECRET_PURPOSE)
-    if (token or fields["message_format"] != core.S3) and (older := cluster.nodes_without(FORMATS)):
+    if (token or fields["message_format"] != target_settings.S3) and (
+        older := cluster.nodes_without(FORMATS)
+    ):
         raise BadTarget(
             f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
         )
     event = register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
-    engine.wait_for_members(event)
+    write_modes.wait_for_members(event)
     return generated
 
 
@@ -74,13 +83,13 @@ def _secret_after(
     changes: Mapping[str, Any], former: NotificationTarget | None, fields: Mapping[str, Any]
 ) -> tuple[str, str]:
     """Return the secret that a target has after a change, and the same if it is generated."""
-    kind = core.kind_of(fields["endpoint"])
+    kind = target_settings.kind_of(fields["endpoint"])
     secret, generated = changes.get("secret", ""), ""
-    if not secret and former and core.kind_of(former.endpoint) == kind:
+    if not secret and former and target_settings.kind_of(former.endpoint) == kind:
         secret = secretbox.unseal(former.sealed_secret, purpose=SECRET_PURPOSE).decode()
     if not secret and kind == "webhook":
         secret = generated = secrets.token_urlsafe(32)
-    if not secret and core.needs_secret(fields):
+    if not secret and target_settings.needs_secret(fields):
         raise BadTarget("Enter the user's password as the secret.", "secret")
     if kind == "webhook" and len(secret) < WEBHOOK_SECRET_CHARS_MIN:
         raise BadTarget(
@@ -92,7 +101,7 @@ def _secret_after(
 def _token_after(changes: Mapping[str, Any], former: NotificationTarget | None, kind: str) -> str:
     """Return the token that a target has after a change; "" for none."""
     if token := str(changes.get("token", "")):
-        core.check_token(token, kind)
+        target_settings.check_token(token, kind)
         return token
     if former and former.sealed_token and kind == "webhook" and changes.get("has_token", True):
         return secretbox.unseal(former.sealed_token, purpose=SECRET_PURPOSE).decode()
@@ -134,7 +143,9 @@ def apply(name: str, value: registers.Value) -> None:
         NotificationTarget.objects.filter(name=name).delete()
         queue.waiting(name).delete()
         return
-    fields = {field: value.get(field, default) for field, default in core.DEFAULTS.items()}
+    fields = {
+        field: value.get(field, default) for field, default in target_settings.DEFAULTS.items()
+    }
     fields |= queue.HEALTHY
     fields["sealed_secret"] = _sealed_for_node(value["target_secret"])
     fields["sealed_token"] = _sealed_for_node(value[_TOKEN]) if _TOKEN in value else ""
@@ -158,7 +169,7 @@ def test(target: NotificationTarget, bucket: str = "") -> None:
     """
     request_id, node = secrets.token_hex(8).upper(), identity.load().node_id
     with clients.connect(target) as send:
-        if target.message_format == core.S3:
+        if target.message_format == target_settings.S3:
             send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
         elif not bucket:
             send(minio_test_message(request_id))
@@ -167,8 +178,8 @@ def test(target: NotificationTarget, bucket: str = "") -> None:
 
 def skip(target: NotificationTarget) -> None:
     """Give up the oldest event of a failing target, so that the later ones can go."""
-    head = peers.exchange(target.name).head
+    head = queue_sync.exchange(target.name).head
     if not head or not get(target.name).error:
         raise BadTarget(f"No event is failing at {target.name} now. Nothing was skipped.")
     queue.finish(target.name, head[:1])
-    peers.exchange(target.name)
+    queue_sync.exchange(target.name)

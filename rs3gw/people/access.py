@@ -13,7 +13,7 @@ from rest_framework.authentication import BaseAuthentication, get_authorization_
 from rest_framework.permissions import SAFE_METHODS, BasePermission
 from rest_framework.request import Request
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role, is_allowed
 from rs3gw.people.models import ApiToken

@@ -7,9 +7,9 @@ from ipaddress import ip_address
 from rs3gw.common import clock
 from rs3gw.common.web import forwarded
 from rs3gw.s3 import authentication, authorization
-from rs3gw.s3.accounts import access_keys, cache, sessions, users
-from rs3gw.s3.buckets import permissions
-from rs3gw.s3.core import names, routes
+from rs3gw.s3.accounts import access_keys, cached_users, sessions, users
+from rs3gw.s3.buckets import policies_and_acls
+from rs3gw.s3.core import name_checks, routes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
@@ -122,7 +122,7 @@ def _blocked_acl(request: S3Request) -> tuple[str, str] | None:
     if request.operation != "PutObject":
         return None
     try:
-        permissions.new_object_acl(request.headers, request.bucket, request.caller.owner)
+        policies_and_acls.new_object_acl(request.headers, request.bucket, request.caller.owner)
     except S3Error as error:
         reasons = {
             "AccessDenied": "public_access_block",
@@ -183,7 +183,7 @@ def _target(attempt: Attempt, action: str) -> routes.Target:
         return routes.Target(attempt.bucket, "")
     if not attempt.key:
         raise _invalid(f"{action} needs the key of an object.")
-    names.check_key(attempt.key)
+    name_checks.check_key(attempt.key)
     return routes.Target(attempt.bucket, attempt.key)
 
 
@@ -231,7 +231,7 @@ def _caller(attempt: Attempt) -> tuple[Identity, str]:
         return Identity(key_id, key.user_id, key.account_id, b"", claim, key.rights), ""
     if not attempt.user:
         return ANONYMOUS, ""
-    user = cache.user(attempt.user)
+    user = cached_users.user(attempt.user)
     if user is None:
         raise users.NoSuchUser(f"There is no user {attempt.user}. Give the ID of a user.")
     if not user.is_enabled:
@@ -239,6 +239,6 @@ def _caller(attempt: Attempt) -> tuple[Identity, str]:
     rights = None
     if not user.is_account():
         stored = users.get_user(user.user_id)
-        named = cache.policies_of(stored.attached_policies, stored.groups)
-        rights = cache.rights_of(user.account_id, user.user_id, stored.policies, named)
+        named = cached_users.policies_of(stored.attached_policies, stored.groups)
+        rights = cached_users.rights_of(user.account_id, user.user_id, stored.policies, named)
     return Identity("any", user.user_id, user.account_id, b"", claim, rights), ""

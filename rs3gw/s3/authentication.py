@@ -12,7 +12,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3 import hosts
-from rs3gw.s3.accounts import cache, last_use, sessions
+from rs3gw.s3.accounts import cached_users, last_use, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE
 from rs3gw.s3.core import chunked_bodies, routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
@@ -43,9 +43,9 @@ def token_of(request: S3Request) -> str:
     return request.headers.get(TOKEN) or query.get("X-Amz-Security-Token") or query.get(TOKEN, "")
 
 
-def usable_key(access_key_id: str, token: str) -> cache.KeyFacts:
+def usable_key(access_key_id: str, token: str) -> cached_users.KeyFacts:
     """Return an access key or a session that is accepted now; else raise the reason."""
-    key = cache.key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
+    key = cached_users.key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
     if key is None and sessions.KEY_ID.fullmatch(access_key_id):
         if token:
             return sessions.key_of(access_key_id, token)
@@ -82,7 +82,7 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
         if declared.startswith(SIGNED_PREFIX):
             raise S3Error("AccessDenied", "The chunks are signed, but the request is not.")
         return ANONYMOUS
-    key = cache.key(claim.access_key_id) if _KEY_ID.fullmatch(claim.access_key_id) else None
+    key = cached_users.key(claim.access_key_id) if _KEY_ID.fullmatch(claim.access_key_id) else None
     if key is None or key.ends_at or not (key.is_enabled and key.is_user_enabled):
         key = usable_key(claim.access_key_id, token_of(request))
     if not "".join(headers.values()).isascii():

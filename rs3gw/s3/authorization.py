@@ -5,7 +5,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from rs3gw.s3 import bucket_settings, policy_context
-from rs3gw.s3.accounts import cache
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
@@ -121,7 +121,7 @@ def _grants_owners_only(request: S3Request, principal: Principal) -> bool:
     bucket_owner = request.bucket.owner
     owner = principal.account or bucket_owner
     acl = acl_from_headers(
-        request.headers, owner=owner, bucket_owner=bucket_owner, directory=cache.DIRECTORY
+        request.headers, owner=owner, bucket_owner=bucket_owner, directory=cached_users.DIRECTORY
     )
     return acl is not None and {g.grantee for g in acl.grants} <= {owner, bucket_owner}
 

@@ -10,8 +10,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar, cast
 
-from replication.log import backlog, bucket_writes, selectors
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
+from replication.log.status import selectors
+from replication.log.writes import bucket_writes, member_backlog
 from replication.regions.serving import allowed_buckets
 from rs3gw.common import process_state
 from rs3gw.s3.core.cors_rules import CorsRule
@@ -22,7 +23,6 @@ from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.acl import Acl, canned_acl
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
 from rs3gw.s3.core.policies.decision import is_closed
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import Policy, is_public
 from rs3gw.s3.core.policies.ownership import (
     Ownership,
@@ -30,6 +30,7 @@ from rs3gw.s3.core.policies.ownership import (
     parse_ownership,
     parse_public_access_block,
 )
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -152,14 +153,14 @@ def _policy(text: str, bucket_name: str) -> Policy:
 def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
     """Return the limits of a bucket; the defaults if this release cannot read them."""
     try:
-        return limits_from_json(json.loads(text), backlog.default_limits())
+        return limits_from_json(json.loads(text), member_backlog.default_limits())
     except ValueError as error:
         logger.warning(
             "the backpressure setting of %s is unreadable, so defaults apply: %s",
             bucket_name,
             error,
         )
-        return backlog.default_limits()
+        return member_backlog.default_limits()
 
 
 def _compile(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:

@@ -7,9 +7,9 @@ from django.db import OperationalError
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
-from rs3gw.s3 import bucket_settings, log_lines
+from rs3gw.s3 import access_log_lines, bucket_settings
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.settings import put_json_setting
+from rs3gw.s3.buckets.setting_writes import put_json_setting
 from rs3gw.s3.core import cors_rules, log_names
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import history_reads
@@ -43,7 +43,7 @@ def preflight(request: S3Request) -> HttpResponse:
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")
     config = bucket_settings.of(bucket)
-    if log_lines.SETTING in config.texts:
+    if access_log_lines.SETTING in config.texts:
         key = request.target.key
         request.accesses = [Access(bucket, log_names.PREFLIGHT, key, is_request=True)]
     method = request.headers.get("access-control-request-method", "")

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import lru_cache
 
 from rs3gw.common import shared_state
-from rs3gw.s3 import metrics
+from rs3gw.s3 import request_counters
 
 logger = logging.getLogger(__name__)
 # Clients choose the names, so only so many get a label and a log line of their own.
@@ -38,7 +38,7 @@ def count(names: Iterable[str]) -> None:
         # A request must not fail for the sake of a metric.
         with suppress(shared_state.SupervisorSilent):
             label = _label_of(name if _PLAIN_NAME.fullmatch(name) else OTHER)
-            metrics.IGNORED_HEADERS.labels(label).inc()
+            request_counters.IGNORED_HEADERS.labels(label).inc()
 
 
 @lru_cache(maxsize=4 * NAMES_MAX)

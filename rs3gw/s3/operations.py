@@ -5,8 +5,17 @@ from collections.abc import Callable, Mapping
 from django.http.response import HttpResponseBase
 
 from rs3gw.s3.buckets import operations as buckets
-from rs3gw.s3.buckets import permissions
-from rs3gw.s3.objects import attributes, copy, delete, form_upload, listing, multipart, put, read
+from rs3gw.s3.buckets import policies_and_acls
+from rs3gw.s3.objects import (
+    copy,
+    delete,
+    form_upload,
+    list_operations,
+    multipart,
+    put,
+    read,
+    tags_locks_and_acls,
+)
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.setting_handlers import handlers
 
@@ -21,29 +30,29 @@ OPERATIONS: Mapping[str, Operation] = {
     "DeleteBucket": buckets.delete,
     "DeleteObject": delete.delete_object,
     "DeleteObjects": delete.delete_objects,
-    "DeleteObjectTagging": attributes.delete_tagging,
+    "DeleteObjectTagging": tags_locks_and_acls.delete_tagging,
     "GetBucketLocation": buckets.get_location,
-    "GetBucketPolicyStatus": permissions.get_policy_status,
+    "GetBucketPolicyStatus": policies_and_acls.get_policy_status,
     "GetObject": read.get_object,
-    "GetObjectAcl": attributes.get_object_acl,
+    "GetObjectAcl": tags_locks_and_acls.get_object_acl,
     "GetObjectAttributes": read.get_attributes,
-    "GetObjectLegalHold": attributes.get_legal_hold,
-    "GetObjectRetention": attributes.get_retention,
-    "GetObjectTagging": attributes.get_tagging,
+    "GetObjectLegalHold": tags_locks_and_acls.get_legal_hold,
+    "GetObjectRetention": tags_locks_and_acls.get_retention,
+    "GetObjectTagging": tags_locks_and_acls.get_tagging,
     "GetObjectTorrent": read.get_torrent,
     "HeadBucket": buckets.head,
     "HeadObject": read.head_object,
-    "ListBuckets": listing.list_buckets,
+    "ListBuckets": list_operations.list_buckets,
     "ListMultipartUploads": multipart.list_uploads,
-    "ListObjects": listing.list_objects,
-    "ListObjectVersions": listing.list_versions,
+    "ListObjects": list_operations.list_objects,
+    "ListObjectVersions": list_operations.list_versions,
     "ListParts": multipart.list_parts,
     "PostObject": form_upload.post_object,
     "PutObject": put.put_object,
-    "PutObjectAcl": attributes.put_object_acl,
-    "PutObjectLegalHold": attributes.put_legal_hold,
-    "PutObjectRetention": attributes.put_retention,
-    "PutObjectTagging": attributes.put_tagging,
+    "PutObjectAcl": tags_locks_and_acls.put_object_acl,
+    "PutObjectLegalHold": tags_locks_and_acls.put_legal_hold,
+    "PutObjectRetention": tags_locks_and_acls.put_retention,
+    "PutObjectTagging": tags_locks_and_acls.put_tagging,
     "RestoreObject": read.restore,
     "UploadPart": multipart.put_part,
     "UploadPartCopy": multipart.copy_part,

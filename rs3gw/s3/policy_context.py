@@ -6,7 +6,7 @@ from functools import partial
 
 from django.conf import settings
 
-from replication.log import multipart_uploads
+from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
 from rs3gw.common.web import forwarded
 from rs3gw.s3 import bucket_settings, encryption

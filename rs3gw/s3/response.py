@@ -13,7 +13,7 @@ from http.cookies import SimpleCookie
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase, ResponseHeaders
 
-from rs3gw.s3.accounts import cache
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core import xml
 
 _NO_COOKIES: SimpleCookie = SimpleCookie()
@@ -94,5 +94,5 @@ def owner_xml(owner: str, element: str = "Owner") -> str:
 
 
 def _person(canonical_id: str) -> str:
-    name = cache.display_name(canonical_id)
+    name = cached_users.display_name(canonical_id)
     return f"{xml.tag('ID', canonical_id)}{xml.tag('DisplayName', name)}"

@@ -10,16 +10,22 @@ from django.db import DatabaseError
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate
+from replication.log.writes import bucket_writes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authorization, bucket_settings, log_lines, metrics, quotas
+from rs3gw.s3 import (
+    access_log_lines,
+    authorization,
+    bucket_settings,
+    quota_checks,
+    request_counters,
+)
+from rs3gw.s3.access_log_lines import SETTING
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.settings import put_json_setting
+from rs3gw.s3.buckets.setting_writes import put_json_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.log_lines import SETTING
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, xml_answer
@@ -30,8 +36,8 @@ from rs3gw.usage import spool
 logger = logging.getLogger(__name__)
 PREFIX_BYTES_MAX = 900
 # Looking up the counter of some labels takes longer than counting.
-_requests = cache(metrics.REQUESTS.labels)
-_seconds = cache(metrics.SECONDS.labels)
+_requests = cache(request_counters.REQUESTS.labels)
+_seconds = cache(request_counters.SECONDS.labels)
 
 
 def count(request: S3Request, operation: str, response: HttpResponseBase, seconds: float) -> None:
@@ -40,7 +46,7 @@ def count(request: S3Request, operation: str, response: HttpResponseBase, second
     _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
     if request.accesses:
-        spool.log(log_lines.lines_of(request, request.accesses, response, seconds))
+        spool.log(access_log_lines.lines_of(request, request.accesses, response, seconds))
     if bucket is None:
         return
     bytes_in = bytes_out = 0
@@ -56,8 +62,8 @@ def count(request: S3Request, operation: str, response: HttpResponseBase, second
     except DatabaseError:
         is_logged = False
     if is_logged:
-        access = log_lines.own_access(request, operation, response, bytes_in)
-        spool.log(log_lines.lines_of(request, [access], response, seconds))
+        access = access_log_lines.own_access(request, operation, response, bytes_in)
+        spool.log(access_log_lines.lines_of(request, [access], response, seconds))
     caller = request.caller
     spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)
 
@@ -141,7 +147,7 @@ def _deliver(name: str, lines: list[str]) -> bool:
         body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
         if not body or source.owner != target.owner:
             raise S3Error("AccessDenied", f"{target.name} belongs to another account.")
-        quotas.check(target, key, len(body))
+        quota_checks.check(target, key, len(body))
         admin_actions.store_object(
             bucket=target, key=key, chunks=[body], content_type="text/plain", is_new=False
         )

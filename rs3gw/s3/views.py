@@ -9,31 +9,31 @@ from django.db import OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.log import backlog, quorum_reads, session_tokens
 from replication.log.core.backpressure import decide
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
+from replication.log.writes import member_backlog, quorum_reads, session_tokens
 from replication.repair import catch_up, index_repair
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.logs import access_log, request_ids, spans
+from rs3gw.common.logs import request_ids, request_log, spans
 from rs3gw.s3 import (
     authentication,
     authorization,
     cors,
     encryption,
     ignored_headers,
-    metrics,
+    request_counters,
     traffic,
 )
-from rs3gw.s3.core import known_headers, names, routes, signature_v4
+from rs3gw.s3.core import known_headers, name_checks, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, add_headers
-from rs3gw.s3.sts import actions as sts
-from rs3gw.storage.core.names import PAST_MARK
+from rs3gw.s3.sts import endpoint_actions
+from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
 
 logger = logging.getLogger(__name__)
@@ -58,8 +58,12 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     operation = UNKNOWN
     response: HttpResponseBase
     try:
-        if s3_request.raw_path == "/" and not s3_request.target.bucket and sts.is_sts(s3_request):
-            operation, response = sts.answer(s3_request)
+        if (
+            s3_request.raw_path == "/"
+            and not s3_request.target.bucket
+            and endpoint_actions.is_sts(s3_request)
+        ):
+            operation, response = endpoint_actions.answer(s3_request)
         elif s3_request.method == "OPTIONS":
             operation = PREFLIGHT
             response = cors.preflight(s3_request)
@@ -129,8 +133,8 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
     is_plain = known_headers.ACCEPTED.issuperset(request.headers)
     ignored = () if is_plain else known_headers.check(operation, request.headers, is_read=is_read)
     # Cheap test first: a character takes at most four bytes.
-    if len(key) * 4 > names.KEY_BYTES_MAX or "\0" in key:
-        names.check_key(key)
+    if len(key) * 4 > name_checks.KEY_BYTES_MAX or "\0" in key:
+        name_checks.check_key(key)
     if SESSION_HEADER in request.headers:
         _catch_up(request)
     authorize = (
@@ -220,7 +224,7 @@ def _failure(request: S3Request, error: Rs3gwError) -> HttpResponse:
 
 def apply_backpressure(request: S3Request, operation: str) -> None:
     """Delay or refuse a write while other nodes lag behind, as the bucket demands."""
-    waiting = backlog.current()
+    waiting = member_backlog.current()
     if not waiting.events:
         return
     pressure = decide(waiting, request.settings.backpressure)
@@ -229,10 +233,10 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
     if operation not in DELAYED:
         return
     if pressure.is_refused:
-        metrics.PRESSED.labels("refused").inc()
+        request_counters.PRESSED.labels("refused").inc()
         raise BacklogTooLong
     if pressure.delay_seconds:
-        metrics.PRESSED.labels("delayed").inc()
+        request_counters.PRESSED.labels("delayed").inc()
         clock.sleep(pressure.delay_seconds)
 
 
@@ -240,8 +244,8 @@ def _log_when_sent(
     request: S3Request, operation: str, response: HttpResponseBase, started: float
 ) -> None:
     """Log a request after its answer was sent, so that no client waits for it."""
-    is_change = request.method not in access_log.READS
-    has_line = access_log.is_wanted(response.status_code, is_change=is_change)
+    is_change = request.method not in request_log.READS
+    has_line = request_log.is_wanted(response.status_code, is_change=is_change)
     if not has_line and spans.exporter() is None:
         return
 
@@ -262,7 +266,7 @@ def _log_when_sent(
         }
         method, status = request.method, response.status_code
         if has_line:
-            access_log.write("S3 request", method=method, status=status, started=started, **known)
+            request_log.write("S3 request", method=method, status=status, started=started, **known)
         if spans.exporter() is not None:
             spans.of_request(f"S3 {operation}", status, started, {"method": method, **known})
 

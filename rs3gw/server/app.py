@@ -22,11 +22,11 @@ from django.utils.module_loading import import_string
 
 from rs3gw.common import clock
 from rs3gw.common.database import own_connection, release_connections
-from rs3gw.common.logs import access_log, request_ids
+from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.hosts import bucket_in
-from rs3gw.server.admission import Admission, AdmissionConfig
-from rs3gw.server.protocol import Request, WsgiApp
+from rs3gw.server.http_limits import Request, WsgiApp
+from rs3gw.server.request_admission import Admission, AdmissionConfig
 from rs3gw.storage.errors import NotSynced
 
 logger = logging.getLogger(__name__)
@@ -171,7 +171,7 @@ def is_s3_request(request: Request) -> bool:
 
 def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
     """Return what limits the S3 requests of this process, and count them."""
-    from rs3gw.s3 import metrics
+    from rs3gw.s3 import request_counters
 
     admission = Admission(
         AdmissionConfig(
@@ -180,11 +180,11 @@ def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
             wait_seconds=WAIT_SECONDS_MAX,
             is_limited=is_s3_request,
             shed_app=LeanHandler("rs3gw.s3.views.slow_down", is_s3=True),
-            on_shed=lambda reason: metrics.SHED.labels(reason).inc(),
+            on_shed=lambda reason: request_counters.SHED.labels(reason).inc(),
         )
     )
-    metrics.IN_FLIGHT.set_function(lambda: admission.running_count)
-    metrics.WAITING.set_function(lambda: admission.waiting_count)
+    request_counters.IN_FLIGHT.set_function(lambda: admission.running_count)
+    request_counters.WAITING.set_function(lambda: admission.waiting_count)
     return admission
 
 
@@ -209,9 +209,9 @@ def peer_view(request: WSGIRequest) -> HttpResponseBase:
     request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     response: HttpResponseBase = match.func(request, *match.args, **match.kwargs)
     # Peer requests are too many to log; the view that applies events logs those.
-    if access_log.is_wanted(response.status_code, is_change=False):
+    if request_log.is_wanted(response.status_code, is_change=False):
         line = partial(
-            access_log.write,
+            request_log.write,
             "peer request",
             method=request.method or "",
             status=response.status_code,

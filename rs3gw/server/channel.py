@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from rs3gw.server.file_slice import FileSlice
-from rs3gw.server.protocol import ClientGoneError
+from rs3gw.server.http_limits import ClientGoneError
 
 logger = logging.getLogger(__name__)
 RECEIVE_BYTES_MAX = 256 * 1024

@@ -8,12 +8,10 @@ from http import HTTPStatus
 from typing import Any
 
 from rs3gw.common import clock
-from rs3gw.server.admission import Admission, Outcome
 from rs3gw.server.channel import RECEIVE_BYTES_MAX, Channel, HandshakeError, IncompleteRecordError
 from rs3gw.server.exchange import Exchange
 from rs3gw.server.file_slice import FileSlice
-from rs3gw.server.parser import RequestParser
-from rs3gw.server.protocol import (
+from rs3gw.server.http_limits import (
     BadRequestError,
     BodyCutOffError,
     ClientGoneError,
@@ -21,6 +19,8 @@ from rs3gw.server.protocol import (
     ServerLimits,
     WsgiApp,
 )
+from rs3gw.server.parser import RequestParser
+from rs3gw.server.request_admission import Admission, Outcome
 
 logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024

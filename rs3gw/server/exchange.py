@@ -16,7 +16,7 @@ from urllib.parse import unquote_to_bytes
 
 from rs3gw.common import clock
 from rs3gw.server.file_slice import FileSlice, file_wrapper
-from rs3gw.server.protocol import ClientGoneError, Request, ServerLimits, WsgiApp
+from rs3gw.server.http_limits import ClientGoneError, Request, ServerLimits, WsgiApp
 
 logger = logging.getLogger(__name__)
 COALESCE_BYTES_MAX = 64 * 1024

@@ -5,12 +5,12 @@ import threading
 
 from django.conf import settings
 
-from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate, WriteRefused
+from replication.log.writes import bucket_writes
 from rs3gw.common import clock, shared_state, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError, SettingError
-from rs3gw.storage.core.names import check_new_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
 
 logger = logging.getLogger(__name__)

@@ -12,7 +12,8 @@ from django.contrib.auth.hashers import make_password
 from cluster import conf as cluster_conf
 from cluster.models import Node
 from cluster.services import joining
-from replication.log import backfill, lanes
+from replication.log.receiving import backfill
+from replication.log.sending import lanes
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant

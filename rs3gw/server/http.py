@@ -15,11 +15,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rs3gw.common import clock, shared_state
-from rs3gw.server.admission import Admission
 from rs3gw.server.channel import Channel
 from rs3gw.server.connection import Connection, ListenerState, NextStep
 from rs3gw.server.exchange import base_environ
-from rs3gw.server.protocol import ServerLimits, WsgiApp
+from rs3gw.server.http_limits import ServerLimits, WsgiApp
+from rs3gw.server.request_admission import Admission
 from rs3gw.server.tls import Encryption
 
 logger = logging.getLogger(__name__)

@@ -11,7 +11,7 @@ from typing import Any
 
 import httptools
 
-from rs3gw.server.protocol import BadRequestError, Request, ServerLimits
+from rs3gw.server.http_limits import BadRequestError, Request, ServerLimits
 
 # After an Upgrade header, llhttp treats the body as another protocol. A new parser that is fed one
 # of these heads reads it as a body.

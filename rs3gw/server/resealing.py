@@ -18,7 +18,7 @@ from django.db.models.functions import Cast
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SealError
-from rs3gw.storage import row_sums
+from rs3gw.storage import row_checks
 from rs3gw.storage.errors import EntryDamaged
 
 BATCH_ROWS = 200
@@ -187,7 +187,7 @@ def _reseal_rows(
 def _replace_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:
     """Replace the headers of a version; return False if they have changed meanwhile."""
     try:
-        return row_sums.exchange_headers(row_id, text, renewed)
+        return row_checks.exchange_headers(row_id, text, renewed)
     except EntryDamaged:
         outcome.lose(f"{INDEX} {row_id}")
         return True

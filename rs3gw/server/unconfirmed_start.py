@@ -7,7 +7,7 @@ from django.conf import settings
 from django.db import connection
 
 from cluster import conf as cluster_conf
-from cluster.core.readmission import Occupant
+from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import confirming
 from rs3gw.common import confirmation, data_location, identity

@@ -16,11 +16,11 @@ from django.db.migrations.operations.base import Operation
 from django.db.migrations.recorder import MigrationRecorder
 
 from cluster import selectors
-from cluster.core import protocol
+from cluster.core import protocol_versions
 from cluster.core.node import LABEL_COMMIT, NodeInfo
 from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.insight.outage import simulate
+from replication.regions.outages.simulator import simulate
 from rs3gw.common import clock
 from rs3gw.common.build_info import commit, release
 from rs3gw.common.identity import IdentityError
@@ -175,8 +175,8 @@ def _unknown(why: str) -> Check:
 
 def _compatibility(peer: NodeInfo) -> Check:
     """Check that this release and a peer's have a protocol version in common."""
-    is_compatible = bool(protocol.agreed(peer.protocol))
-    first = peer.node_id if protocol.is_older(peer.protocol) else "this node"
+    is_compatible = bool(protocol_versions.agreed(peer.protocol))
+    first = peer.node_id if protocol_versions.is_older(peer.protocol) else "this node"
     return Check(
         name="peer",
         title=f"Release of {peer.node_id}",

@@ -10,12 +10,12 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from replication.log.core.bucket_names import CONFLICT_SUFFIX_CHARS, conflict_name
-from replication.log.core.bucket_owners import BucketStatus
+from replication.log.core.owner_periods import BucketStatus
 from replication.models import BucketReplicationConfig
-from replication.regions import earlier_rules
-from replication.regions.core.grants import ROOT
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.earlier_rules import EarlierRule
+from replication.regions.grants import earlier_rules
+from replication.regions.grants.core import ROOT
+from replication.regions.grants.earlier_rules import EarlierRule
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.selectors import SERVED_STATES
 

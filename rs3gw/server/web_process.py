@@ -19,10 +19,10 @@ from rs3gw.common.background_tasks import declarations, status_socket
 from rs3gw.common.environment.cpu_cores import Affinity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
-from rs3gw.console import process_metrics
+from rs3gw.monitoring import process_metrics
 from rs3gw.server import app, first_buckets, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
-from rs3gw.server.protocol import ServerLimits
+from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
 
 logger = logging.getLogger(__name__)

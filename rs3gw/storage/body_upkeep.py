@@ -12,7 +12,7 @@ from django.conf import settings
 
 from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import blobs, file_sums, garbage_collector, rows, s3_bodies
+from rs3gw.storage import blobs, file_sums, rows, s3_bodies, unused_bodies
 from rs3gw.storage.models import InlineBody
 
 AT_ENDPOINT = -1
@@ -70,7 +70,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
         return False
     if not is_old or is_in_upload(sha256):
         with suppress(FileNotFoundError):
-            garbage_collector.put_back(trash)
+            unused_bodies.put_back(trash)
         return False
     # The collector may have put it back in between: then it is simply still there.
     trash.unlink(missing_ok=True)

@@ -16,10 +16,10 @@ from django.db.models import F
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import resolution, rows
-from rs3gw.storage.core.conflicts import entry_from_json, entry_to_json, identity_of
+from rs3gw.storage import conflict_strategies, rows
+from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json, identity_of
+from rs3gw.storage.core.conflict_winner import ConflictResolution, parse_strategy
 from rs3gw.storage.core.objects import Entry, Settlement
-from rs3gw.storage.core.resolution import ConflictResolution, parse_strategy
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.models import (
     Bucket,
@@ -80,7 +80,7 @@ def _open(identity: str, move: KeyChange, former: ConflictRecord | None) -> None
     record = ConflictRecord(identity=identity, bucket_id=move.bucket_id, key=move.key)
     stamps = [s.stamp for s in move.after]
     record.detected_at = _time_of(stamps)
-    _apply_strategy(record, resolution.strategy_text(move.bucket_id), move.after)
+    _apply_strategy(record, conflict_strategies.strategy_text(move.bucket_id), move.after)
     record.save()
     _add_values(record, stamps, _entries(move.after))
     # A conflict that gains a value is not counted again.
@@ -95,7 +95,7 @@ def _open(identity: str, move: KeyChange, former: ConflictRecord | None) -> None
 
 def _apply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
     """Record which value the bucket's strategy chooses."""
-    decision = resolution.decision(rule, siblings)
+    decision = conflict_strategies.decision(rule, siblings)
     stamp = decision.winner.stamp
     record.rule, record.strategy = rule, _strategy_kind(rule)
     record.winner_actor, record.winner_seq = stamp.actor, stamp.seq
@@ -162,7 +162,7 @@ def settle(write: Entry, settlement: Settlement, gone: Sequence[Entry] = ()) -> 
 def _create_settled(
     identity: str, write: Entry, stamps: Sequence[Stamp], gone: Sequence[Entry]
 ) -> ConflictRecord:
-    rule = resolution.strategy_text(write.bucket_id)
+    rule = conflict_strategies.strategy_text(write.bucket_id)
     record = ConflictRecord.objects.create(
         identity=identity,
         bucket_id=write.bucket_id,

@@ -13,8 +13,8 @@ from functools import partial
 from typing import Generic, NamedTuple, TypeVar, cast
 
 from rs3gw.common import database
-from rs3gw.storage import history, resolution, rows
-from rs3gw.storage.core.listing import Page, common_prefix, successor
+from rs3gw.storage import conflict_strategies, past_versions, rows
+from rs3gw.storage.core.key_order import Page, common_prefix, successor
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.row_sums import dump
 from rs3gw.storage.models import Bucket
@@ -178,10 +178,12 @@ def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
         # The newest version may have lost against a concurrent write.
         if newest.is_latest or not (bucket.resolution or newest.version_id == NULL_VERSION):
             return newest
-        return history.entry_at(bucket, newest.key, as_of) or replace(newest, is_delete_marker=True)
+        return past_versions.entry_at(bucket, newest.key, as_of) or replace(
+            newest, is_delete_marker=True
+        )
 
     state = "state <> 'tombstone'" if bucket.resolution else "state = 'live'"
-    template = _KEYS_AT.format(state=state, until=history.last_hlc(as_of))
+    template = _KEYS_AT.format(state=state, until=past_versions.last_hlc(as_of))
     return _HistoryScan(
         bucket.pk, prefix, template, lambda batch: [winner(rows.to_entry(row)) for row in batch]
     )
@@ -270,7 +272,10 @@ def _is_shown(entry: Entry) -> bool:
     """Return False for a `null` version that lost against a concurrent write."""
     if entry.version_id != NULL_VERSION or entry.is_latest:
         return True
-    return resolution.winning_row(entry.bucket_id, entry.key, entry.version_id) == entry.row_id
+    return (
+        conflict_strategies.winning_row(entry.bucket_id, entry.key, entry.version_id)
+        == entry.row_id
+    )
 
 
 def _fill(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:

@@ -43,7 +43,7 @@ class Bucket(HasQuota, models.Model):
     is "" without a limit; see `rs3gw.storage.core.quotas`. `resolution` is the conflict strategy,
     "" for last write wins, and `resolution_in_force` the one that was applied to all conflicts.
     `writes_held_for` is the region that takes its writes instead of this one, or "".
-    `history` is "" if it is off; see `rs3gw.storage.core.history`.
+    `history` is "" if it is off; see `rs3gw.storage.core.version_at_time`.
     """
 
     name = KeyField(max_length=63)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, body_upkeep, commit, garbage_collector, rows, s3_bodies
+from rs3gw.storage import blobs, body_upkeep, commit, rows, s3_bodies, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown
 
 logger = logging.getLogger(__name__)
@@ -50,7 +50,7 @@ def move_some(seconds_max: float) -> None:
 def _send(sha256: str) -> int:
     """Send the file of a body to the endpoint and delete it."""
     path = blobs.file_path(sha256)
-    if not garbage_collector.is_referenced(sha256):
+    if not unused_bodies.is_referenced(sha256):
         return 0
     try:
         size_bytes = path.stat().st_size
@@ -70,7 +70,7 @@ def _send(sha256: str) -> int:
 
 def _fetch(sha256: str) -> int:
     """Copy a body to the disk; the collector deletes the other copy after the grace period."""
-    if garbage_collector.is_on_node(sha256) or not garbage_collector.is_referenced(sha256):
+    if unused_bodies.is_on_node(sha256) or not unused_bodies.is_referenced(sha256):
         return 0
     chunks = s3_bodies.read_whole(sha256)
     if chunks is None:

@@ -13,12 +13,16 @@ from django.db.models.base import ModelState
 
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import attributes, resolution, rows
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core import listing
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage import conflict_strategies, rows, version_attributes
+from rs3gw.storage.core import key_order
+from rs3gw.storage.core.attribute_merging import TAGGING
+from rs3gw.storage.core.conflict_winner import (
+    ConflictResolution,
+    Labels,
+    merge_labels,
+    parse_strategy,
+)
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
-from rs3gw.storage.core.resolution import ConflictResolution, Labels, merge_labels, parse_strategy
 from rs3gw.storage.core.siblings import in_conflict
 from rs3gw.storage.errors import NoSuchBucket
 from rs3gw.storage.models import (
@@ -27,6 +31,7 @@ from rs3gw.storage.models import (
     BucketUsage,
     MultipartUpload,
 )
+from rs3gw.storage.version_attributes import VersionDot
 
 KEYS_AT_ONCE = 400
 SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
@@ -159,7 +164,7 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
         parameters: tuple[object, ...] = (bucket.pk, key, True)
     elif version_id == NULL_VERSION and bucket.resolution:
         condition = "id = %s"
-        parameters = (bucket.pk, key, resolution.winning_row(bucket.pk, key, version_id))
+        parameters = (bucket.pk, key, conflict_strategies.winning_row(bucket.pk, key, version_id))
     else:
         condition = "version_id = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT 1"
         parameters = (bucket.pk, key, version_id)
@@ -206,7 +211,7 @@ def _merged(entry: Entry) -> Entry:
 
 
 def _labels(entry: Entry) -> Labels:
-    changes = {a.name: a.stamp for a in attributes.read(VersionDot(entry.actor, entry.seq))}
+    changes = {a.name: a.stamp for a in version_attributes.read(VersionDot(entry.actor, entry.seq))}
     return Labels(
         order=(entry.hlc, entry.actor, entry.seq),
         metadata=entry.headers.metadata,
@@ -247,7 +252,7 @@ def list_uploads(
 ) -> list[MultipartUpload]:
     """Return uploads under way by key and id, one more than `limit` when there are more."""
     uploads = MultipartUpload.objects.filter(bucket=bucket, key__gte=max(prefix, key_marker))
-    end = listing.successor(prefix) if prefix else None
+    end = key_order.successor(prefix) if prefix else None
     if end is not None:
         uploads = uploads.filter(key__lt=end)
     if key_marker:

@@ -5,7 +5,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
-from rs3gw.storage import commit, conflicts, garbage_collector, move_bodies, usage, versions
+from rs3gw.storage import commit, conflicts, move_bodies, unused_bodies, usage, versions
 
 MOVE_SECONDS = 60.0
 
@@ -19,7 +19,7 @@ def collect_unused_blobs(**_: object) -> None:
     """Delete data that no object uses, then move data that is in the wrong store."""
     grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
     run_steps(
-        lambda: garbage_collector.collect(now=clock.now(), grace_seconds=grace_seconds),
+        lambda: unused_bodies.collect(now=clock.now(), grace_seconds=grace_seconds),
         lambda: move_bodies.move_some(MOVE_SECONDS),
     )
 
@@ -48,4 +48,4 @@ def measure_buckets(**_: object) -> None:
 )
 def free_disk_space(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
-    garbage_collector.make_room(now=clock.now())
+    unused_bodies.make_room(now=clock.now())

@@ -19,7 +19,7 @@ from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import commit, uploads
-from rs3gw.storage.core.listing import successor
+from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES

@@ -13,7 +13,7 @@ from django.db.models import F
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.database import execute_many
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
-from rs3gw.storage import attributes, commit, conflicts, resolution, rows
+from rs3gw.storage import commit, conflict_strategies, conflicts, rows, version_attributes
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, Settlement
@@ -128,7 +128,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
     Runs inside the caller's transaction. Any order and number of deliveries ends in one state.
     """
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    complete = attributes.complete(entry)
+    complete = version_attributes.complete(entry)
     if _replaces_all(complete, siblings):
         if siblings:
             rows.delete_versions([siblings[0].row_id])
@@ -184,7 +184,7 @@ def sibling_of(entry: Entry) -> Sibling:
 def newer_for(entry: Entry) -> Newer | None:
     """Return what readers see instead of a change that was joined before."""
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    return newer_than(siblings, sibling_of(entry), resolution.picker(entry.bucket_id))
+    return newer_than(siblings, sibling_of(entry), conflict_strategies.picker(entry.bucket_id))
 
 
 def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tuple[Entry, Outcome]:
@@ -198,7 +198,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
         # A copy that a rule removes keeps its attributes, because it may come back.
         is_same = sibling.row_dot == incoming.row_dot
         rows.delete_versions([sibling.row_id], keeps_attributes=is_same)
-    best = latest([*others, incoming], resolution.picker(entry.bucket_id))
+    best = latest([*others, incoming], conflict_strategies.picker(entry.bucket_id))
     row_id = rows.insert_entry(entry, is_latest=best is incoming)
     for sibling in others:
         was_latest, is_latest = sibling.is_latest, sibling is best
@@ -263,7 +263,7 @@ def take_out(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
 
 def show_latest(bucket_id: int, key: str, siblings: Sequence[Sibling]) -> None:
     """Mark which of all values of a key readers see, inside the caller's transaction."""
-    best = latest(siblings, resolution.picker(bucket_id))
+    best = latest(siblings, conflict_strategies.picker(bucket_id))
     for sibling in siblings:
         if sibling.is_latest != (sibling is best):
             rows.set_latest(sibling.row_id, is_latest=sibling is best)
@@ -280,7 +280,7 @@ def decide_again(record: ConflictRecord) -> None:
     if not rivals:
         conflicts.drop([record])
         return
-    conflicts.reapply_strategy(record, resolution.strategy_text(record.bucket_id), rivals)
+    conflicts.reapply_strategy(record, conflict_strategies.strategy_text(record.bucket_id), rivals)
     show_latest(record.bucket_id, record.key, siblings)
 
 
@@ -305,7 +305,7 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
     it found them empty.
     """
     plain = [e for e in found if not e.parts and e.settles is None and e.placing == HERE]
-    changed = attributes.changed([(entry.actor, entry.seq) for entry in plain])
+    changed = version_attributes.changed([(entry.actor, entry.seq) for entry in plain])
     new = [entry for entry in plain if (entry.actor, entry.seq) not in changed]
     now = clock.utcnow()
     bodies = {entry.sha256: inline[entry.sha256] for entry in new if entry.sha256 in inline}

@@ -11,7 +11,7 @@ from django.utils.http import urlencode
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.pages import page, respond
-from rs3gw.usage.report import Report
+from rs3gw.usage.usage_report import Report
 
 ROWS_SHOWN = 100
 PERIODS = {"7": "7 days", "30": "30 days", "90": "3 months", "365": "1 year", "730": "2 years"}

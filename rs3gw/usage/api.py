@@ -13,8 +13,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from rs3gw.common import clock
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.usage.report import Report
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.usage.usage_report import Report
 
 
 class UsageQuerySerializer(serializers.Serializer[Any]):

@@ -1,10 +1,10 @@
 """Background tasks of the usage history."""
 
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.usage import history
+from rs3gw.usage import daily_usage
 
 
 @background_task("rs3gw.usage.tasks.update_history", Every(30.0, "update-usage"))
 def update_history(**_: object) -> None:
     """Record the size and traffic of each bucket for usage reports."""
-    history.update()
+    daily_usage.update()

@@ -14,7 +14,7 @@ from cluster.core.failure_detector import FailureDetector
 from cluster.core.gossip import answer, choose_peers, closing, opening
 from cluster.core.membership import Facts, MemberRecord, Membership, Status
 from cluster.core.node import Lifecycle, Liveness, NodeInfo, project
-from cluster.core.probing import HELPERS
+from cluster.core.probe_helpers import HELPERS
 from tests.bench import report
 
 SIZES = (10, 30, 100, 300, 1000)

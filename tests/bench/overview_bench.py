@@ -78,7 +78,8 @@ def multiply(table, count, *, like="1 = 1 ORDER BY id DESC LIMIT 1", **changes):
 
 def fill():
     """Make the node large."""
-    from replication.log import bucket_writes, link_history, object_writes
+    from replication.log.status import link_samples
+    from replication.log.writes import bucket_writes, object_writes
     from replication.models import ReplicationEventRecord
     from rs3gw.common import identity
     from rs3gw.storage import blobs, clock_shards
@@ -116,7 +117,7 @@ def fill():
     )
     _connect(last.position)
     began = time.monotonic()
-    link_history.write_samples()
+    link_samples.write_samples()
     sys.stderr.write(f"writing a minute down took {time.monotonic() - began:.2f} s\n")
     _remember()
 

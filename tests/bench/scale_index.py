@@ -108,7 +108,7 @@ def _admin():
 
 
 def _begin():
-    from replication.log import bucket_writes
+    from replication.log.writes import bucket_writes
     from rs3gw.common import identity
     from rs3gw.s3.accounts import access_keys
     from rs3gw.storage import clock_shards

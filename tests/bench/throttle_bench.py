@@ -112,7 +112,7 @@ def prepare(directory, redis_socket):
 
 def send(port, number):
     """Be a lane: send without end what the limit lets through."""
-    from replication.log import throttling
+    from replication.log.sending import throttling
     from replication.models import Lane
 
     lane = Lane.objects.get(destination=REGION, shard=number)
@@ -127,9 +127,9 @@ def send(port, number):
 
 def send_to_s3(port, number):
     """Be a lane to an S3 endpoint: write objects without end."""
-    from replication.log import throttling
+    from replication.log.sending import throttling
     from replication.models import Lane
-    from replication.regions.s3_endpoints.endpoint import Access, open_client
+    from replication.regions.s3_endpoints.endpoint_client import Access, open_client
     from replication.regions.s3_endpoints.reader import RangeReader
 
     keys = {"access_key": "bench", "secret_key": "bench"}

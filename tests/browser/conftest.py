@@ -13,10 +13,11 @@ from playwright.sync_api import expect, sync_playwright
 
 from cluster import selectors as cluster
 from cluster.models import Node
-from replication.log import bucket_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock, identity
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig

@@ -7,8 +7,10 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from replication.log import bodies, bucket_writes, object_writes
-from replication.regions import region_writes, rule_writes
+from replication.log import bodies
+from replication.log.writes import bucket_writes, object_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text

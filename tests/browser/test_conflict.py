@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import expect
 
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, commit, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders

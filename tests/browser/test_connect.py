@@ -4,7 +4,7 @@ import pytest
 
 from replication.models import ReplicationRegion
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.s3_endpoints import checks
+from replication.regions.s3_endpoints import connection_test
 from tests.browser.test_console import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
@@ -25,7 +25,7 @@ FOUND = [
 
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 390)])
 def test_region_is_tested_and_then_saved(busy_node, open_page, monkeypatch, scheme, width):
-    monkeypatch.setattr(checks, "check_region", lambda *_, **__: FOUND)
+    monkeypatch.setattr(connection_test, "check_region", lambda *_, **__: FOUND)
     page = open_page("/admin/replication/replicationregion/connect/", scheme=scheme, width=width)
     shoot(page, f"connect-{scheme}")
     page.locator(".kinds label", has_text="S3 endpoint").click()

@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from cluster import selectors as cluster
 from cluster.models import JoinToken, LeaveRun, Node
-from cluster.services import tokens
+from cluster.services import join_tokens
 from rs3gw.common import clock
 from tests.browser.test_console import overflow, shoot
 
@@ -18,7 +18,7 @@ GIB = 2**30
 @pytest.fixture
 def fleet(busy_node, monkeypatch):
     """Three nodes, one unreachable and one with a full disk, and a pending fourth."""
-    monkeypatch.setattr(tokens, "broadcast", lambda _: None)
+    monkeypatch.setattr(join_tokens, "broadcast", lambda _: None)
     now = clock.utcnow()
     Node.objects.filter(node_id="node-2").update(
         disk_free_bytes=30 * GIB,

@@ -5,7 +5,7 @@ from playwright.sync_api import expect
 
 from cluster import selectors as cluster
 from cluster.models import Node
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import take_turn
 from rs3gw.notifications.models import NotificationTarget

@@ -8,8 +8,10 @@ from playwright.sync_api import expect
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
-from replication.log import bandwidth, link_history, link_reports, throttling
-from replication.log.core.link_reports import ReportedLink
+from replication.log.core.link_report_format import ReportedLink
+from replication.log.sending import throttling
+from replication.log.status import link_reports, link_samples
+from replication.log.writes import bandwidth_limits
 from replication.models import (
     BandwidthLimit,
     CopyJob,
@@ -20,7 +22,7 @@ from replication.models import (
     NodeSample,
     ReplicationRegion,
 )
-from replication.regions import region_writes
+from replication.regions.connections import region_writes
 from rs3gw.common import clock, process_state
 from tests.browser import axe
 from tests.browser.test_console import overflow, shoot
@@ -55,7 +57,7 @@ def work(busy_node):
 @pytest.fixture
 def past(busy_node):
     """An hour in which one link fell behind."""
-    now = link_history.begin_of(clock.utcnow(), 60)
+    now = link_samples.begin_of(clock.utcnow(), 60)
     links, whole = [], []
     for minute in range(61):
         at = now - timedelta(minutes=60 - minute)
@@ -132,7 +134,7 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(busy_node, open_page)
     Lane.objects.filter(destination="node-3").delete()
     Node.objects.filter(node_id="node-3").delete()
     cluster_selectors.forget()
-    bandwidth.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
+    bandwidth_limits.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     soon = clock.utcnow() + timedelta(hours=1)
     Lane.objects.update(rate_bytes_per_second=990_000, last_success_at=soon)
     throttling.forget_limits()

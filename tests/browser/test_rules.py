@@ -5,10 +5,10 @@ from playwright.sync_api import expect
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import rule_writes
 from replication.regions.region_endpoints import SPACE
+from replication.regions.rules import rule_writes
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ClockShard

@@ -4,7 +4,7 @@ import pytest
 
 from cluster import selectors as cluster
 from cluster.models import Node
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.models import CopyJob, Delivery, Lane, ReplicationRegion
 from rs3gw.storage import blobs
 from rs3gw.storage import selectors as storage

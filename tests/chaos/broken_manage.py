@@ -11,7 +11,7 @@ from tests.crash import broken_manage
 def forgets_a_write():
     """Every fifth write that arrives from another node is confirmed and not applied."""
     from replication.core.events import EventKind
-    from replication.log import applier
+    from replication.log.receiving import applier
 
     apply, count = applier._HANDLERS[EventKind.PUT_OBJECT], itertools.count(1)
     applier._HANDLERS[EventKind.PUT_OBJECT] = lambda event, scene: (
@@ -22,7 +22,7 @@ def forgets_a_write():
 def resurrects():
     """Deletes that arrive from other nodes are confirmed and not applied."""
     from replication.core.events import EventKind
-    from replication.log import applier
+    from replication.log.receiving import applier
 
     applier._HANDLERS[EventKind.DELETE_OBJECT] = lambda event, scene: "applied"
 
@@ -46,13 +46,13 @@ def prefers_its_own():
 
 def acknowledges_alone():
     """A quorum write is answered as soon as it is on its own node."""
-    from replication.log import engine
+    from replication.log.writes import write_modes
 
     def complete(event, *, shard, **_):
-        engine.doorbell.ring(shard)
+        write_modes.doorbell.ring(shard)
 
-    engine.complete = complete
-    engine.preflight = lambda *_: None
+    write_modes.complete = complete
+    write_modes.preflight = lambda *_: None
 
 
 FAULTS = {

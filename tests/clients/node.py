@@ -13,7 +13,7 @@ import urllib.request
 from collections import Counter
 from pathlib import Path
 
-from rs3gw.server.devcluster import certificates
+from rs3gw.server.devcluster import dev_authority
 from tests.servers import (
     ENDS_WITH_US,
     free_port,
@@ -39,7 +39,7 @@ class Node:
         self.transport = transport
         self.directory = scratch_directory("rs3gw-clients-")
         self.port = free_port()
-        self._certificate = certificates.make(self.directory) if transport == "TLS" else None
+        self._certificate = dev_authority.make(self.directory) if transport == "TLS" else None
         self.ca_file = str(self._certificate.ca) if self._certificate else None
         self.url = f"{'https' if self._certificate else 'http'}://localhost:{self.port}"
 

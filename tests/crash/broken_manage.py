@@ -13,7 +13,7 @@ WINDOW_SECONDS = 0.01
 
 def row_before_body():
     """The row that names a body is committed before the body has its name."""
-    from replication.log import object_writes
+    from replication.log.writes import object_writes
     from rs3gw.storage import blobs
 
     install, put = blobs.StagedBody.install, object_writes.put_object

@@ -13,7 +13,7 @@ from tests.servers import ENDS_WITH_US, free_port, python_path, wait_until, writ
 
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
-    "import time, django; django.setup(); from rs3gw.storage.garbage_collector import collect; "
+    "import time, django; django.setup(); from rs3gw.storage.unused_bodies import collect; "
     "now = time.time() + 3600; collect(now=now, grace_seconds=0); "
     "print(collect(now=now, grace_seconds=0))"
 )

@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from cluster import selectors as cluster
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 

@@ -11,14 +11,13 @@ from functools import partial
 import pytest
 from rest_framework.exceptions import ParseError
 
-from cluster.core import gossip
-from cluster.core import tokens as join_tokens
-from replication.log import session_tokens
+from cluster.core import gossip, token_states
 from replication.log.core import envelope, frames
-from replication.regions.core import pairing
+from replication.log.writes import session_tokens
+from replication.regions.core import pairing_tokens
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.rest.parsers import BoundedJsonParser
 from rs3gw.config.yaml_text import read_yaml
-from rs3gw.console.api.parsers import BoundedJsonParser
 from rs3gw.s3.core import (
     chunked_bodies,
     cors_rules,
@@ -28,13 +27,12 @@ from rs3gw.s3.core import (
     signature_v4,
     xml,
 )
-from rs3gw.s3.core.policies import acl_documents, ownership
-from rs3gw.s3.core.policies import documents as policy_documents
-from rs3gw.s3.lifecycle.core import documents as lifecycle_documents
+from rs3gw.s3.core.policies import acl_documents, ownership, policy_parser
+from rs3gw.s3.lifecycle.core import lifecycle_xml
 from rs3gw.s3.objects.core import archives, form_data, form_policy
-from rs3gw.s3.replication_rules.core import documents as replication_documents
+from rs3gw.s3.replication_rules.core import replication_xml
+from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.parser import RequestParser
-from rs3gw.server.protocol import ServerLimits
 from tests.fuzz import documents
 from tests.fuzz.mutation import IS_LONG, RUNS, bounded, mutate
 
@@ -152,12 +150,12 @@ BODIES = {
     "tagging": (partial(xml.parse_tagging, tags_max=50), S3, documents.TAGGING),
     "cors": (cors_rules.parse_cors, S3, documents.CORS),
     "lifecycle": (
-        partial(lifecycle_documents.parse_lifecycle, new_id=new_id),
+        partial(lifecycle_xml.parse_lifecycle, new_id=new_id),
         S3,
         documents.LIFECYCLE,
     ),
     "replication": (
-        partial(replication_documents.parse_replication, new_id=new_id),
+        partial(replication_xml.parse_replication, new_id=new_id),
         S3,
         documents.REPLICATION,
     ),
@@ -168,7 +166,7 @@ BODIES = {
     "ownership": (ownership.parse_ownership_controls, S3, documents.OWNERSHIP),
     "public-access": (ownership.parse_public_access_block, S3, documents.BLOCK),
     "bucket-policy": (
-        partial(policy_documents.parse_bucket_policy, bucket="fuzz-0"),
+        partial(policy_parser.parse_bucket_policy, bucket="fuzz-0"),
         S3,
         documents.POLICY,
     ),
@@ -215,13 +213,17 @@ BODIES = {
     ),
     "gossip": (as_json(gossip.message_from_json), (Rs3gwError, ValueError, RecursionError), GOSSIP),
     "pairing-token": (
-        as_text(pairing.PairingToken.from_text),
-        (pairing.BadToken,),
-        pairing.PairingToken(invite_id="a", secret="b", region="c", endpoint="d:1")
+        as_text(pairing_tokens.PairingToken.from_text),
+        (pairing_tokens.BadToken,),
+        pairing_tokens.PairingToken(invite_id="a", secret="b", region="c", endpoint="d:1")
         .to_text()
         .encode(),
     ),
-    "join-token": (as_text(join_tokens.parse), S3, join_tokens.write("a" * 12, "b" * 43).encode()),
+    "join-token": (
+        as_text(token_states.parse),
+        S3,
+        token_states.write("a" * 12, "b" * 43).encode(),
+    ),
 }
 
 

@@ -9,8 +9,9 @@ from drf_spectacular.generators import SchemaGenerator
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log import bucket_writes
-from replication.regions import region_writes, rule_writes
+from replication.log.writes import bucket_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.people import services as people
 from tests.fuzz.mutation import FUZZED, bounded
 

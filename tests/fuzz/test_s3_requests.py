@@ -7,7 +7,7 @@ from django.core.handlers.wsgi import WSGIRequest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.s3 import authentication, views
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.routes import BUCKET, OBJECT, SUB_RESOURCES

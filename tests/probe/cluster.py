@@ -18,7 +18,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from rs3gw.server.devcluster import control, state
-from rs3gw.server.devcluster.calls import call
+from rs3gw.server.devcluster.node_requests import call
 from tests.servers import patience, scratch_directory, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]

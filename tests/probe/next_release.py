@@ -30,7 +30,9 @@ def _new_kind(name):
 def _know_a_new_kind():
     """Objects below `archived/` get an event of a new kind."""
     from replication.core.events import EventKind
-    from replication.log import applier, entries, object_writes
+    from replication.log import entries
+    from replication.log.receiving import applier
+    from replication.log.writes import object_writes
 
     new, bodies_of = _new_kind("archive_object"), entries.event_bodies
 
@@ -54,8 +56,9 @@ def _say_more():
     from cluster.core.gossip import GossipMessage, GossipReply
     from cluster.services import gossip_sections
     from replication.core.events import ReplicationEvent
-    from replication.log import peer_views, transport
+    from replication.log import peer_views
     from replication.log.core import envelope
+    from replication.log.sending import event_transport
 
     def with_more(method, more):
         return lambda value: {**method(value), **more}
@@ -73,7 +76,7 @@ def _say_more():
 
     peer_views.encode_results = encode_more_results
 
-    encode_batch, decode_batch = transport.encode_batch, peer_views.decode_batch
+    encode_batch, decode_batch = event_transport.encode_batch, peer_views.decode_batch
 
     def encode(batch, *, version):
         data = encode_batch(batch, version=version)
@@ -85,13 +88,13 @@ def _say_more():
         sys.stdout.flush()
         return decode_batch(data[:-1] if data[0] == 2 and data.endswith(b"!") else data)
 
-    transport.encode_batch, peer_views.decode_batch = encode, decode
+    event_transport.encode_batch, peer_views.decode_batch = encode, decode
 
 
 def _write_a_mood():
     """Write a register of a kind that is new, as soon as the node may write."""
     from replication.log.errors import WriteRefused
-    from replication.log.register_writes import put_register
+    from replication.log.writes.register_writes import put_register
     from rs3gw.common import identity
     from rs3gw.common.database import release_connections
     from rs3gw.server.http import HttpServer
@@ -122,12 +125,12 @@ def main():
     import django
 
     django.setup()
-    from cluster.core import protocol
+    from cluster.core import protocol_versions
     from replication.log import registers
     from rs3gw.common import installation
 
     installation.command = lambda *words: [sys.executable, __file__, *words]
-    protocol.NEWEST = 2
+    protocol_versions.NEWEST = 2
     registers.define(MOOD, lambda name, value: None)
     _know_a_new_kind()
     _say_more()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import requests
 
-from rs3gw.server.devcluster import certificates
+from rs3gw.server.devcluster import dev_authority
 from tests.clients import loopback
 from tests.programs import program
 from tests.servers import ENDS_WITH_US, free_port, wait_until
@@ -62,7 +62,7 @@ class Proxy:
         self.plain_url = f"http://{DOMAIN}:{self.http}"
         self._nodes = nodes
         self._process = None
-        made = certificates.make(self.folder)
+        made = dev_authority.make(self.folder)
         self.ca = str(made.ca)
         shutil.copy(made.cert, self.folder / "fullchain.pem")
         shutil.copy(made.key, self.folder / "privkey.pem")

@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from rs3gw.common import clock
 from rs3gw.remote.commands import remote
-from rs3gw.storage.core.names import past_name
+from rs3gw.storage.core.bucket_name_rules import past_name
 from tests.probe.cluster import wait_until
 from tests.probe.objects import list_all, read
 from tests.probe.test_clients import AwsCli, Rclone, S3cmd

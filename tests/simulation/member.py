@@ -1,15 +1,14 @@
 """A node that trims its log, forgets deletes, evicts who is away, and joins again when evicted.
 
 As in production: what members say of themselves travels by gossip, membership too, so that nodes
-know different things at one time. The decisions are those of `replication.log.core.progress`.
+know different things at one time. The decisions are those of `replication.log.core.applied_by_all`.
 """
 
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
 from replication.core.events import EventKind
-from replication.log.core.applied import AppliedRanges
-from replication.log.core.progress import (
+from replication.log.core.applied_by_all import (
     Limits,
     MemberProgress,
     common_progress,
@@ -17,7 +16,8 @@ from replication.log.core.progress import (
     may_evict,
     ranges_of,
 )
-from replication.repair.core.returned_members import Answer, Fate, Known, ReturnedValue, uncovers
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.repair.core.rejoin_decisions import Answer, Fate, Known, ReturnedValue, uncovers
 from rs3gw.common import hlc
 from rs3gw.storage.core.siblings import Sibling, winner
 from tests.simulation.replica import Disk, Dot, LaneRow, Replica

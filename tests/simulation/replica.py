@@ -12,26 +12,11 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from cluster.core.config import ReplicationMode
-from cluster.core.initial_copy import awaited
+from cluster.core.copy_sources import awaited
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.applied import AppliedRanges
-from replication.log.core.bucket_names import (
-    BucketFamily,
-    BucketGeneration,
-    BucketStanding,
-    delete_context,
-    families,
-)
-from replication.log.core.consistency import AckTracker, acks_needed
-from replication.log.core.envelope import (
-    Batch,
-    ItemResult,
-    decode_batch,
-    decode_results,
-    encode_batch,
-    encode_results,
-)
-from replication.log.core.lanes import (
+from replication.log.core.applied_by_all import CommonProgress, forgettable
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.batch_results import (
     RetryPlan,
     Sent,
     lane_back_off,
@@ -40,8 +25,23 @@ from replication.log.core.lanes import (
     retries_per_batch,
     settle,
 )
-from replication.log.core.progress import CommonProgress, forgettable
-from replication.repair.core.returned_members import judge
+from replication.log.core.bucket_names import (
+    BucketFamily,
+    BucketGeneration,
+    BucketStanding,
+    delete_context,
+    families,
+)
+from replication.log.core.consistency_levels import AckTracker, acks_needed
+from replication.log.core.envelope import (
+    Batch,
+    ItemResult,
+    decode_batch,
+    decode_results,
+    encode_batch,
+    encode_results,
+)
+from replication.repair.core.rejoin_decisions import judge
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core import siblings

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.storage.core.resolution import first_write
+from rs3gw.storage.core.conflict_winner import first_write
 from tests.simulation import checkers, workloads
 from tests.simulation.replica import Rules
 from tests.simulation.world import World, seeds

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 import pytest
 
-from replication.log.core.applied import AppliedRanges
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.batch_results import settle
 from replication.log.core.bucket_names import delete_context
-from replication.log.core.lanes import settle
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import JoinResult, join, key_context

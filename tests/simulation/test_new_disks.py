@@ -5,9 +5,9 @@ from collections import Counter
 import pytest
 
 from cluster.core.config import ReplicationMode
+from cluster.core.copy_sources import Awaited
 from cluster.core.electorate import majority
-from cluster.core.initial_copy import Awaited
-from replication.log.core.applied import AppliedRanges
+from replication.log.core.applied_sequences import AppliedRanges
 from tests.simulation import aftermath, workloads
 from tests.simulation.region import Region
 from tests.simulation.replica import Rules

@@ -8,8 +8,8 @@ from collections import Counter
 
 import pytest
 
-from replication.log.core.progress import CommonProgress
-from replication.repair.core.returned_members import Fate, judge
+from replication.log.core.applied_by_all import CommonProgress
+from replication.repair.core.rejoin_decisions import Fate, judge
 from rs3gw.storage.core.siblings import winner
 from tests.simulation import aftermath, tales
 from tests.simulation.region import Region, forgetting

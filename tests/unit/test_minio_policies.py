@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from rs3gw.minio.core.policies import convert
+from rs3gw.minio.core.policy_conversion import convert
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import parse_user_policy
 from rs3gw.s3.core.policies.model import Ask, Principal
+from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 
 ALL = {"Action": "s3:*", "Resource": "arn:aws:s3:::*"}
 BY_LDAP = "arn:aws:s3:::data/${ldap:username}/*"

@@ -4,7 +4,7 @@ from dataclasses import asdict
 from typing import Any
 
 from cluster import selectors
-from cluster.core import shared_settings
+from cluster.core import region_wide_settings
 from cluster.core.node import NodeInfo
 from rs3gw.common import clock
 from rs3gw.common.build_info import release
@@ -43,7 +43,7 @@ class Command(ReportCommand):
                 lines.append(f"{node.node_id} is not a member yet. {node.waits_because}")
         if cluster.closed_because:
             lines.append(cluster.closed_because)
-        if differing := shared_settings.describe(selectors.differing_settings()):
+        if differing := region_wide_settings.describe(selectors.differing_settings()):
             lines.append(f"All nodes should have the same settings. {differing}")
         self.show({**summary, "nodes": nodes}, lines)
 

@@ -4,14 +4,14 @@ import argparse
 from typing import Any
 
 from cluster.models import JoinToken
-from cluster.services import tokens
+from cluster.services import join_tokens
 from rs3gw.common.management_command import ReportCommand, add_json, table
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SETTING_SECONDS
 
 AUTHOR = "rs3gw join_token"
 COLUMNS = ("TOKEN", "STATE", "NODE", "ADDRESS", "FINGERPRINT", "EXPIRES", "MADE BY")
-STEPS = {"revoke": tokens.revoke, "approve": tokens.approve, "refuse": tokens.refuse}
+STEPS = {"revoke": join_tokens.revoke, "approve": join_tokens.approve, "refuse": join_tokens.refuse}
 
 
 class Command(ReportCommand):
@@ -54,18 +54,18 @@ class Command(ReportCommand):
             self.stdout.write(f"The token {row.token_id}{of_node} is {row.state}.")
 
     def _create(self, options: dict[str, Any]) -> None:
-        row, text = tokens.create(
+        row, text = join_tokens.create(
             lifetime_seconds=options["expires"], is_preapproved=options["approved"], author=AUTHOR
         )
         lines = [
             f"token    {text}   (shown only now)",
             f"expires  {row.expires_at:%Y-%m-%d %H:%M} UTC",
-            f"Run on the new node:\n  {tokens.join_command(text)}",
+            f"Run on the new node:\n  {join_tokens.join_command(text)}",
         ]
         self.show({"token_id": row.token_id, "token": text, "expires_at": row.expires_at}, lines)
 
 
 def _cells(row: JoinToken) -> tuple[str, ...]:
     expires = f"{row.expires_at:%Y-%m-%d %H:%M}"
-    state = tokens.shown_state(row)
+    state = join_tokens.shown_state(row)
     return row.token_id, state, row.node_id, row.address, row.fingerprint, expires, row.created_by

@@ -6,7 +6,7 @@ from django.contrib.admin.helpers import ActionForm
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
 

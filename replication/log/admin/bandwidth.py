@@ -9,9 +9,9 @@ from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
 from replication.core.schedule_text import format_window
-from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
 from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
@@ -87,7 +87,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
     @admin.action(description="Lift for an hour", permissions=["operate"])
     def lift(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
-        self._lift(request, queryset, seconds=bandwidth.LIFT_SECONDS_DEFAULT)
+        self._lift(request, queryset, seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT)
         messages.success(request, f"Limits lifted for an hour: {len(queryset)}.")
 
     @admin.action(description="Apply the limit again now", permissions=["operate"])
@@ -100,10 +100,12 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     ) -> None:
         author = request.user.get_username()
         for limit in limits:
-            bandwidth.lift_limit(scope=limit.scope, name=limit.name, seconds=seconds, author=author)
+            bandwidth_limits.lift_limit(
+                scope=limit.scope, name=limit.name, seconds=seconds, author=author
+            )
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
-        saved = bandwidth.save_limit(
+        saved = bandwidth_limits.save_limit(
             scope=obj.scope,
             name=obj.name,
             bytes_per_second=obj.bytes_per_second,
@@ -113,5 +115,5 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         self.adopt(obj, saved)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        bandwidth.delete_limit(limit=obj, author=request.user.get_username())
+        bandwidth_limits.delete_limit(limit=obj, author=request.user.get_username())
         self.log_deleted(request, obj)

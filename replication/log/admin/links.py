@@ -9,8 +9,8 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.log import links, operator_actions
 from replication.log.core.circuit_breaker import BreakerState, Outcome
+from replication.log.sending import link_breakers, operator_actions
 from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
@@ -63,7 +63,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="State", ordering="state")
     def status(self, link: PeerLink) -> SafeString:
-        wanted = links.breaker_of(link).forced(clock.now())
+        wanted = link_breakers.breaker_of(link).forced(clock.now())
         if wanted is not None:
             return badge("Forced open" if wanted is BreakerState.OPEN else "Forced closed", "info")
         return state_badge(link, "state", TONES)
@@ -79,7 +79,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Forced")
     def forced(self, link: PeerLink) -> str:
-        if links.breaker_of(link).forced(clock.now()) is None:
+        if link_breakers.breaker_of(link).forced(clock.now()) is None:
             return "–"
         assert link.force_until is not None
         return f"until {link.force_until:%Y-%m-%d %H:%M} UTC by {link.force_by}"

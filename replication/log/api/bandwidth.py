@@ -5,13 +5,17 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.core.schedule import RATE_MAX
-from replication.log import bandwidth
-from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, NodeBandwidth
 from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.writes import bandwidth_limits
+from replication.log.writes.bandwidth_limits import (
+    LIFT_SECONDS_DEFAULT,
+    LIFT_SECONDS_MAX,
+    NodeBandwidth,
+)
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 
 SCOPES = "node, region, bucket or rule."
 
@@ -101,7 +105,7 @@ class BandwidthView(APIView):
     @operation("bandwidth_limit", body=NewLimitSerializer, answer=LimitSerializer)
     def put(self, request: Request, data: Data) -> object:
         """Limit what each node sends to other regions, to one region, or of one bucket."""
-        return bandwidth.save_limit(**data, author=request.user.get_username())
+        return bandwidth_limits.save_limit(**data, author=request.user.get_username())
 
 
 class LiftView(APIView):
@@ -112,4 +116,4 @@ class LiftView(APIView):
     @operation("bandwidth_lift", body=LiftSerializer, answer=LimitSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Lift a limit for some time; it comes back by itself."""
-        return bandwidth.lift_limit(**data, author=request.user.get_username())
+        return bandwidth_limits.lift_limit(**data, author=request.user.get_username())

@@ -4,10 +4,10 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.log import operator_actions
-from replication.log.failures import failures
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
+from replication.log.sending import operator_actions
+from replication.log.status.failures import failures
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
 
 
 class FailureSerializer(Serializer):

@@ -9,13 +9,14 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.log import operator_actions, selectors
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
-from replication.log.selectors import LaneStatus
+from replication.log.sending import operator_actions
+from replication.log.status import selectors
+from replication.log.status.selectors import LaneStatus
 from replication.models import Delivery, Lane, ReplicationEventRecord
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import ModelSerializer, Serializer
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import ModelSerializer, Serializer
 
 
 class LaneSerializer(ModelSerializer):

@@ -5,14 +5,14 @@ from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.log import operator_actions
 from replication.log.core.circuit_breaker import BreakerState
-from replication.log.links import breaker_of
-from replication.log.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
+from replication.log.sending import operator_actions
+from replication.log.sending.link_breakers import breaker_of
+from replication.log.sending.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 
 
 class LinkSerializer(ModelSerializer):

@@ -12,7 +12,7 @@ import random
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from replication.log.core.pacing import back_off_seconds
+from replication.log.core.batch_size_and_backoff import back_off_seconds
 
 EXPONENT_MAX = 30
 

@@ -13,9 +13,9 @@ from typing import Any
 
 import zstandard
 
-from cluster.core import protocol
+from cluster.core import protocol_versions
 from replication.core.events import MalformedEvent, ReplicationEvent, UnknownEventKind
-from replication.core.failures import Cause, reason_text
+from replication.core.failure_causes import Cause, reason_text
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Newer
 
@@ -96,12 +96,12 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
     content = b"".join([_LENGTH.pack(len(text)), text, *batch.inline_bodies.values()])
     if compression == "zstd":
         content = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(content)
-    return bytes([version or protocol.OLDEST, COMPRESSIONS.index(compression)]) + content
+    return bytes([version or protocol_versions.OLDEST, COMPRESSIONS.index(compression)]) + content
 
 
 def decode_batch(data: bytes) -> Batch:
     """Decode a batch; raise `MalformedBatch` if it is of another format, too large or damaged."""
-    is_known = len(data) >= 2 and protocol.OLDEST <= data[0] <= protocol.NEWEST
+    is_known = len(data) >= 2 and protocol_versions.OLDEST <= data[0] <= protocol_versions.NEWEST
     if not is_known or data[1] >= len(COMPRESSIONS):
         raise MalformedBatch("the batch has an unknown format")
     content = _decompress(data[2:]) if COMPRESSIONS[data[1]] == "zstd" else data[2:]

@@ -6,11 +6,11 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls, turns
 from replication.management.commands.jobs import as_json, follow
 from replication.models import Comparison, CopyJob, CopyKind, JobState
-from replication.repair.anti_entropy import comparisons
+from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 
@@ -46,7 +46,7 @@ class Command(ReportCommand):
 
     def _with_peers(self, options: dict[str, Any]) -> bool:
         """Compare with other nodes; return whether no difference is left."""
-        runs = comparisons.start(
+        runs = comparison_jobs.start(
             peer=options["peer"],
             bucket=options["bucket"],
             is_dry_run=not options["repair"],

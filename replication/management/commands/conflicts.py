@@ -7,8 +7,8 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.regions import conflicts
-from replication.regions.api.conflicts import ConflictSerializer
+from replication.regions.conflicts import resolving
+from replication.regions.conflicts.api import ConflictSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
 from rs3gw.common.typed_arguments import Number, add_json_to_steps
 from rs3gw.storage.models import ConflictRecord, ConflictState
@@ -76,15 +76,15 @@ class Command(ReportCommand):
 
     def _resolve(self, options: dict[str, Any]) -> None:
         record = _find(options["conflict"])
-        value = conflicts.choose_value(record, options["keep"])
-        conflicts.keep_value(
+        value = resolving.choose_value(record, options["keep"])
+        resolving.keep_value(
             record=record, value=value, others_to=options["others_to"], author=AUTHOR
         )
         settled = _as_json(_find(record.identity))
         self.show(settled, [f"{record.bucket}/{record.key} is {value} now."])
 
     def _resolve_many(self, options: dict[str, Any]) -> None:
-        result = conflicts.settle_many(
+        result = resolving.settle_many(
             bucket=get_bucket(options["bucket"]),
             prefix=options["prefix"],
             rule=options["keep"],

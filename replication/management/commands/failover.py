@@ -8,13 +8,13 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.regions.core.failover import (
+from replication.regions.failover import main_sites, operator_steps, report_exchange, takeover_plan
+from replication.regions.failover.core import (
     COMPARE_SECONDS_MAX,
     HOLD_SECONDS,
     HOLD_SECONDS_MAX,
     Decision,
 )
-from replication.regions.failover import actions, decisions, exchange, plan
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, confirm, table
 from rs3gw.common.typed_arguments import Number
@@ -30,7 +30,7 @@ class Command(ReportCommand):
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("action", nargs="?", choices=["promote", *actions.STEPS])
+        parser.add_argument("action", nargs="?", choices=["promote", *operator_steps.STEPS])
         parser.add_argument("region", nargs="?", help="the new main site: this node's region")
         parser.add_argument(
             "--other-region",
@@ -55,29 +55,29 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        other, action = exchange.partner(options["other_region"]), options["action"]
+        other, action = report_exchange.partner(options["other_region"]), options["action"]
         if action == "promote":
             self._promote(other, options)
         elif options["region"] or options["force"] or (action and options["buckets"]):
             raise CommandError("Only promote takes a region, --buckets and --force.")
         elif action:
-            actions.STEPS[action](other, author=AUTHOR)
-        current = plan.make(other, options["buckets"], asks=not action)
+            operator_steps.STEPS[action](other, author=AUTHOR)
+        current = takeover_plan.make(other, options["buckets"], asks=not action)
         self.show(asdict(current), [] if action == "promote" else _lines(current))
 
     def _promote(self, other: str, options: dict[str, Any]) -> None:
         region, buckets, force = options["region"], options["buckets"], options["force"]
         if not region:
             raise CommandError("Name the new main site: rs3gw failover promote REGION")
-        actions.require_own(region)
-        preview = plan.make(other, buckets)
+        operator_steps.require_own(region)
+        preview = takeover_plan.make(other, buckets)
         self.progress(*_lines(preview))
-        shown = [row.bucket for row in actions.check(preview, buckets, force=force)]
+        shown = [row.bucket for row in operator_steps.check(preview, buckets, force=force)]
         if not options["yes"]:
             if self.is_json or not sys.stdin.isatty():
                 raise CommandError("Cannot ask for confirmation. Add --yes.")
             confirm(f"Make {region} the main site?")
-        ordered = actions.promote(
+        ordered = operator_steps.promote(
             other, buckets=shown, force=force, hold_seconds=options["hold_seconds"], author=AUTHOR
         )
         self._wait(other, ordered[0])
@@ -85,8 +85,8 @@ class Command(ReportCommand):
     def _wait(self, other: str, ordered: Decision) -> None:
         shown, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
         while clock.monotonic() < deadline:
-            now = decisions.find(other, ordered.bucket)
-            status = plan.status_of(now, other)
+            now = main_sites.find(other, ordered.bucket)
+            status = takeover_plan.status_of(now, other)
             if now is None or not (now.is_under_way or now.main_now == ordered.main):
                 raise CommandError(status)
             if status != shown:
@@ -97,7 +97,7 @@ class Command(ReportCommand):
         raise CommandError("The fail-over makes no progress. Check that the workers are running.")
 
 
-def _lines(state: plan.FailoverPlan) -> Iterator[str]:
+def _lines(state: takeover_plan.FailoverPlan) -> Iterator[str]:
     rows = (
         (
             row.bucket,

@@ -8,9 +8,9 @@ from django.core.management.base import CommandError
 
 from replication.jobs import controls
 from replication.models import Addressing, CopyJob, CopyKind
-from replication.regions.core.imports import Options
-from replication.regions.importing import imports
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions.connections.region_writes import S3Options, save_s3_region
+from replication.regions.importing import import_jobs
+from replication.regions.importing.core.import_plan import Options
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in, table
 from rs3gw.common.typed_arguments import Number
@@ -19,7 +19,7 @@ from rs3gw.common.units import format_bytes, format_duration, format_rate
 
 COLUMNS = ("BUCKET", "FROM", "STATE", "PHASE", "DONE", "RATE", "LEFT", "DIFFER", "PROBLEM")
 STEPS = {
-    "finish": imports.finish,
+    "finish": import_jobs.finish,
     "pause": controls.pause,
     "resume": controls.resume,
     "cancel": controls.cancel,
@@ -79,7 +79,7 @@ class Command(ReportCommand):
         if action == "start":
             self._start(options)
         elif action in STEPS:
-            job = imports.find(options["bucket"])
+            job = import_jobs.find(options["bucket"])
             STEPS[action](job, author=AUTHOR)
             if options["wait"]:
                 _wait(job)
@@ -112,7 +112,7 @@ class Command(ReportCommand):
             reads_through=not options["no_read_through"],
             bytes_per_second=options["limit"],
         )
-        imports.start(
+        import_jobs.start(
             bucket=options["bucket"], region=options["region"], options=wanted, author=AUTHOR
         )
 
@@ -123,12 +123,12 @@ def _lines(jobs: Iterable[CopyJob]) -> Iterator[str]:
         for cause, count in sorted(job.causes.items()):
             keys = [example["key"] for example in job.sample if example["cause"] == cause]
             yield f"{job.bucket}: {count} {cause}, such as {keys[:3]}"
-        if advice := imports.advice_of(job):
+        if advice := import_jobs.advice_of(job):
             yield f"{job.bucket}: {advice}"
 
 
 def _is_copying(job: CopyJob) -> bool:
-    return job.state == "running" and not imports.advice_of(job)
+    return job.state == "running" and not import_jobs.advice_of(job)
 
 
 def _wait(job: CopyJob) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
@@ -76,7 +76,7 @@ def _find(jobs: dict[str, Job], name: str) -> Job:
 
 def _start(options: dict[str, Any]) -> Job:
     # Imported here, because the other steps start faster without the REST API.
-    from replication.regions.api.jobs import OrderSerializer
+    from replication.regions.copying.api import OrderSerializer
 
     form = OrderSerializer(
         data={name: options[name] for name in ("kind", "region", "bucket", "rule")}

@@ -4,8 +4,8 @@ import argparse
 from dataclasses import asdict
 from typing import Any
 
-from replication.regions.core.outage import Outage, RegionOutage
-from replication.regions.insight.outage import simulate
+from replication.regions.outages.core.outage_effects import Outage, RegionOutage
+from replication.regions.outages.simulator import simulate
 from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import MINUTES

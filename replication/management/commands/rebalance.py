@@ -7,11 +7,11 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from replication.log.body_holders import current
 from replication.log.core.body_placement import Load, Plan
-from replication.log.placement import current
 from replication.models import JobKind
-from replication.repair.healing import report, worker
-from replication.repair.healing.report import Preview
+from replication.repair.healing import body_health, healing_jobs
+from replication.repair.healing.body_health import Preview
 from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
@@ -35,9 +35,9 @@ class Command(ReportCommand):
         is_hypothetical = bool(options["leaving"] or options["weight"])
         if is_hypothetical and not options["dry_run"]:
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
-        preview = report.preview(_plan(options))
+        preview = body_health.preview(_plan(options))
         if not options["dry_run"]:
-            worker.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
+            healing_jobs.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
         self.show(asdict(preview), _lines(preview))
         if not options["dry_run"]:
             self.progress("\nThe worker will now check the placement of all objects.")
@@ -59,11 +59,11 @@ def _amount(load: Load) -> str:
 
 def _plan(options: dict[str, Any]) -> Plan | None:
     if options["leaving"]:
-        return report.plan_with(options["leaving"], weight=0.0)
+        return body_health.plan_with(options["leaving"], weight=0.0)
     if not options["weight"]:
         return None
     node_id, _, text = str(options["weight"]).partition("=")
     try:
-        return report.plan_with(node_id, weight=float(text))
+        return body_health.plan_with(node_id, weight=float(text))
     except ValueError:
         raise CommandError("--weight takes NODE=WEIGHT, such as node-1=0.5.") from None

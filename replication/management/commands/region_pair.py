@@ -3,8 +3,8 @@
 import argparse
 from typing import Any
 
-from replication.regions import pairing
-from replication.regions.pairing import EXPIRES_SECONDS
+from replication.regions.connections import pairing
+from replication.regions.connections.pairing import EXPIRES_SECONDS
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import HOURS

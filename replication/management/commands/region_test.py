@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.models import ReplicationRegion
-from replication.regions.connecting import run_region_test, verdict_of
+from replication.regions.connections.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json
 

@@ -10,7 +10,7 @@ from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
-from replication.repair.healing import scrub, worker
+from replication.repair.healing import healing_jobs, scrub
 from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
@@ -55,7 +55,7 @@ class Command(ReportCommand):
             )
             return
         open_job = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
-        job = open_job or worker.start_scrub("rs3gw scrub")
+        job = open_job or healing_jobs.start_scrub("rs3gw scrub")
         if job.state == JobState.PAUSED:
             controls.resume(job, author="rs3gw scrub")
         if options["now"]:

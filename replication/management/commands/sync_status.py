@@ -3,7 +3,7 @@
 from dataclasses import asdict
 from typing import Any
 
-from replication.regions.insight import canaries
+from replication.regions.sync_status import canaries
 from rs3gw.common.management_command import ReportCommand
 
 

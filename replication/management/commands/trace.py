@@ -4,7 +4,7 @@ import argparse
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from replication.regions.tracing import TraceQuery, trace
+from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.management_command import ReportCommand, add_json
 
 

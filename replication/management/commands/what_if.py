@@ -11,7 +11,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
-from replication.regions.insight.preview import Preview, preview
+from replication.regions.rules.rule_preview import Preview, preview
 from rs3gw.common.json_text import read_json
 from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.typed_arguments import Number

@@ -12,11 +12,12 @@ from typing import Any
 
 from cluster import selectors as cluster_selectors
 from replication.core.digest import Item
-from replication.log import bucket_state, stand_ins
-from replication.log.selectors import rules_of
+from replication.log import bucket_state
+from replication.log.receiving import stand_ins
+from replication.log.status.selectors import rules_of
 from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
-from replication.regions.core.copies import (
+from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
     Span,
     is_older_change,
@@ -24,16 +25,16 @@ from replication.regions.core.copies import (
     item_to_json,
     sum_of,
 )
-from replication.regions.gate import buckets, protection
+from replication.regions.gate import destination_buckets, protection
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
-from rs3gw.storage import attributes, rows, selectors
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.attributes import ACL
+from rs3gw.storage import rows, selectors, version_attributes
+from rs3gw.storage.core.attribute_merging import ACL
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.placing import is_away
 from rs3gw.storage.core.siblings import Sibling
 from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.version_attributes import VersionDot
 
 ITEMS_MAX = 5000
 ROWS_MAX = 5000
@@ -80,7 +81,7 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
         raise ValueError(f"more than {ITEMS_MAX} items")
     name, incarnation = str(question["bucket"]), str(question["incarnation"])
     account = str(question.get("account", ""))
-    bucket = buckets.destination(region, name, incarnation, account)
+    bucket = destination_buckets.destination(region, name, incarnation, account)
     asker = _Asker(
         writers=local_versions.writers_of(region),
         account=account,
@@ -171,7 +172,7 @@ def _written_by(asker: _Asker, page: Page, span: Span) -> Iterator[tuple[Item, E
 def _lacking(bucket: Bucket, items: Sequence[Item], asker: _Asker) -> set[Item]:
     places = local_versions.stored_places([(item.actor, item.seq) for item in items])
     siblings_of = cache(lambda key: rows.read_siblings(bucket.pk, key))
-    takes_acl = buckets.takes_object_acl(bucket, asker.account)
+    takes_acl = destination_buckets.takes_object_acl(bucket, asker.account)
 
     def row_of(item: Item) -> Dot | None:
         """Return the dot under which an item's version is stored in its place, if it is."""
@@ -221,5 +222,5 @@ def _is_new(siblings: Sequence[Sibling], item: Item, asker: _Asker) -> bool:
 
 
 def _has_change(row: Dot, item: Item) -> bool:
-    changes = attributes.read(VersionDot(*row))
+    changes = version_attributes.read(VersionDot(*row))
     return is_older_change(item.detail, [local_versions.detail_of(change) for change in changes])

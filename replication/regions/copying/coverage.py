@@ -13,8 +13,8 @@ from django.db.models import Q, Sum
 from replication.core.digest import Cause
 from replication.core.rules import Rule
 from replication.models import OPEN_STATES, CopyJob, CopyKind, JobState
-from replication.regions.copying.removal import former_rules
-from replication.regions.core.copies import MISPLACED
+from replication.regions.copying.copy_removal import former_rules
+from replication.regions.core.copy_comparison import MISPLACED
 
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
 _NOT_SENT = frozenset({MISPLACED, Cause.REFUSED})

@@ -13,12 +13,12 @@ from replication.log import entries
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, Parcel
 from replication.models import AppliedActor, Register
-from replication.regions.core.copies import ATTRIBUTE, change_detail
-from replication.regions.core.rewriting import new_key, restoration
+from replication.regions.core.copy_comparison import ATTRIBUTE, change_detail
+from replication.regions.transforms.core.event_rewriting import new_key, restoration
 from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
-from rs3gw.storage.core.attributes import TAGGING, Attribute
+from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import Stamp

@@ -13,8 +13,8 @@ from cluster.errors import PeerError
 from cluster.rpc import call
 from replication.core.digest import Item
 from replication.log.senders import Original, Sender
-from replication.log.transport import PeerSender
-from replication.regions.core.copies import (
+from replication.log.sending.event_transport import PeerSender
+from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
     Answer,
     Span,
@@ -23,7 +23,7 @@ from replication.regions.core.copies import (
     item_to_json,
     sum_of,
 )
-from replication.regions.delete_guard import GuardedSender
+from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
 
 if TYPE_CHECKING:

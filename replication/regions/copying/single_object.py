@@ -5,15 +5,15 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.filters import ReplicationFilter
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Rule
 from replication.jobs.controls import start
-from replication.jobs.registers import forget_job
+from replication.jobs.job_registers import forget_job
 from replication.jobs.turns import Turn
 from replication.log import entries
 from replication.log.errors import ControlError
-from replication.log.selectors import rules_of
 from replication.log.senders import Parcel, Sender
+from replication.log.status.selectors import rules_of
 from replication.models import (
     OPEN_STATES,
     BucketReplicationConfig,
@@ -23,12 +23,12 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import local_versions
-from replication.regions.copying.sending import send
-from rs3gw.storage import attributes, selectors
-from rs3gw.storage.attributes import VersionDot
+from replication.regions.copying.job_sender import send
+from rs3gw.storage import selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
 
 JOBS_KEPT = 100
 FORGOTTEN_AT_ONCE = 10
@@ -79,7 +79,7 @@ def _parcel(bucket: Bucket, entry: Entry, region: str) -> Parcel:
         entry,
         bucket,
         origin_region=_region_of(entry),
-        changes=attributes.read(VersionDot(entry.actor, entry.seq)),
+        changes=version_attributes.read(VersionDot(entry.actor, entry.seq)),
     )
     return local_versions.parcel_of(entries.as_copy(event), _rule(bucket, region))
 

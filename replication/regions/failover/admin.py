@@ -15,8 +15,8 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX
-from replication.regions.failover import actions, drills, exchange, plan
+from replication.regions.failover import drills, operator_steps, report_exchange, takeover_plan
+from replication.regions.failover.core import HOLD_SECONDS, HOLD_SECONDS_MAX
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import DurationField
 from rs3gw.common.web.pages import page, respond
@@ -25,8 +25,8 @@ needs = partial(permission_required, raise_exception=True)
 SWITCH, PRACTISE = "replication.change_replicationregion", "replication.change_copyjob"
 DRILLS_SHOWN = 10
 BUTTONS: dict[str, tuple[Any, str, str]] = {
-    "cancel": (actions.cancel, SWITCH, "Cancelled the fail-over."),
-    "compare": (actions.compare, PRACTISE, "Started comparing the buckets."),
+    "cancel": (operator_steps.cancel, SWITCH, "Cancelled the fail-over."),
+    "compare": (operator_steps.compare, PRACTISE, "Started comparing the buckets."),
     "drill": (drills.start, PRACTISE, "Started a drill."),
     "stop": (drills.stop, PRACTISE, "Stopped the drill."),
 }
@@ -72,11 +72,11 @@ class ScheduleForm(forms.Form):
 def overview(request: HttpRequest) -> HttpResponse:
     sites = [
         {
-            "plan": plan.make(region, asks=False),
+            "plan": takeover_plan.make(region, asks=False),
             "drills": drills.history(region)[:DRILLS_SHOWN],
             "schedule": drills.schedules().get(region),
         }
-        for region in exchange.partners()
+        for region in report_exchange.partners()
     ]
     context = {"title": "Fail-over", "own": settings.RS3GW_REGION, "sites": sites}
     return respond(request, "replication/failover.html", context, live=["failover"])
@@ -101,14 +101,14 @@ def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
 @page("failover/<str:region>/promote/", "failover-promote")
 @needs(SWITCH)
 def promote(request: HttpRequest, region: str) -> HttpResponse:
-    current = plan.make(_partner_or_404(region), asks=request.method == "GET")
+    current = takeover_plan.make(_partner_or_404(region), asks=request.method == "GET")
     form: Any = PromoteForm(
         request.POST or None, initial={"buckets": [row.bucket for row in current.movable]}
     )
     form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in current.buckets if not r.unfit]
 
     def save(*, hold_seconds: float, **options: Any) -> None:
-        actions.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
+        operator_steps.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
 
     title = f"Make {settings.RS3GW_REGION} the main site"
     context = {"title": title, "button": title, "plan": current}
@@ -125,7 +125,9 @@ def release(request: HttpRequest, region: str) -> HttpResponse:
     )
     form = forms.Form(request.POST if request.method == "POST" else None)
     context = {"title": title, "button": title, "intro": intro}
-    return _form_page(request, form, partial(actions.release, _partner_or_404(region)), context)
+    return _form_page(
+        request, form, partial(operator_steps.release, _partner_or_404(region)), context
+    )
 
 
 @page("failover/<str:region>/schedule/", "failover-schedule")
@@ -142,7 +144,7 @@ def schedule(request: HttpRequest, region: str) -> HttpResponse:
 
 
 def _partner_or_404(region: str) -> str:
-    if region not in exchange.partners():
+    if region not in report_exchange.partners():
         raise Http404
     return region
 

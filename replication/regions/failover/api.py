@@ -8,15 +8,15 @@ from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX, Decision
-from replication.regions.failover import actions, drills, exchange, plan
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
-from rs3gw.common.web.api_paths import api_path
+from replication.regions.failover import drills, operator_steps, report_exchange, takeover_plan
+from replication.regions.failover.core import HOLD_SECONDS, HOLD_SECONDS_MAX, Decision
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.api_paths import api_path
 
 serializer_of(Decision, "FailoverDecision")
 serializer_of(
-    plan.FailoverBucket,
+    takeover_plan.FailoverBucket,
     missing_changes="Writes and deletes that the other region had not sent at its last report.",
     seconds_at_risk=(
         "Writes that the other region accepted in this many final seconds may be missing here."
@@ -30,7 +30,7 @@ serializer_of(
     is_left_out="Whether it was deleted or has another owner; the others fail over without it.",
     blocker="Why only a forced fail-over is possible now.",
 )
-PlanSerializer = serializer_of(plan.FailoverPlan)
+PlanSerializer = serializer_of(takeover_plan.FailoverPlan)
 DrillSerializer = serializer_of(
     drills.Drill,
     state="running, passed, failed or stopped.",
@@ -48,7 +48,7 @@ class OtherRegionSerializer(Serializer):
     )
 
     def validate_other_region(self, name: str) -> str:
-        return exchange.partner(name)
+        return report_exchange.partner(name)
 
 
 class NamesField(serializers.ListField):
@@ -106,7 +106,7 @@ class PlanView(APIView):
     @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Show the main site of each bucket, and what a fail-over to this region would lose."""
-        return plan.make(data["other_region"], data["buckets"])
+        return takeover_plan.make(data["other_region"], data["buckets"])
 
 
 class PromoteView(APIView):
@@ -115,10 +115,10 @@ class PromoteView(APIView):
     @operation("failover_promote", body=PromotionSerializer, answer=PlanSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
         """Make this region the main site."""
-        actions.require_own(data.pop("region"))
+        operator_steps.require_own(data.pop("region"))
         other = data.pop("other_region")
-        actions.promote(other, **data, author=request.user.get_username())
-        return plan.make(other, asks=False)
+        operator_steps.promote(other, **data, author=request.user.get_username())
+        return takeover_plan.make(other, asks=False)
 
 
 def _step_view(name: str) -> type[APIView]:
@@ -126,13 +126,13 @@ def _step_view(name: str) -> type[APIView]:
     model = "copyjob" if name == "compare" else "replicationregion"
 
     class StepView(APIView):
-        __doc__ = actions.STEPS[name].__doc__
+        __doc__ = operator_steps.STEPS[name].__doc__
         access = Access(change=f"replication.change_{model}")
 
         @operation(f"failover_{name}", body=OtherRegionSerializer, answer=PlanSerializer)
         def post(self, request: Request, data: Data) -> object:
-            actions.STEPS[name](data["other_region"], author=request.user.get_username())
-            return plan.make(data["other_region"], asks=False)
+            operator_steps.STEPS[name](data["other_region"], author=request.user.get_username())
+            return takeover_plan.make(data["other_region"], asks=False)
 
     return StepView
 
@@ -192,7 +192,7 @@ urlpatterns = [
     api_path("failover/promote", PromoteView.as_view(), name="failover-promote"),
     *(
         api_path(f"failover/{name}", _step_view(name).as_view(), name=f"failover-{name}")
-        for name in actions.STEPS
+        for name in operator_steps.STEPS
     ),
     api_path("drills", DrillsView.as_view(), name="drills"),
     api_path("drills/stop", StopDrillView.as_view(), name="drills-stop"),

@@ -8,13 +8,14 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
-from replication.jobs.registers import forget_job
-from replication.log import bodies, bucket_writes, consistency, object_writes
+from replication.jobs.job_registers import forget_job
+from replication.log import bodies
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
+from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from replication.models import CopyJob
-from replication.regions import rule_writes
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
-from replication.regions.failover import actions, decisions
+from replication.regions.failover import main_sites, operator_steps
+from replication.regions.rules import rule_writes
 from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BucketNotEmpty
@@ -34,7 +35,7 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
             return read(name)
         case "promote":
             keys = [entry.key for entry in listing.all_versions(bucket)]
-            actions.promote(region, buckets=[name], force=True, author=f"drill of {region}")
+            operator_steps.promote(region, buckets=[name], force=True, author=f"drill of {region}")
             return {"keys": keys}
         case "remove":
             remove(region, bucket)
@@ -55,7 +56,7 @@ def write(name: str) -> dict[str, str]:
     # Test both kinds of bodies: those inside their events, and those that are sent separately.
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
-        consistency.preflight(bucket)
+        bucket_consistency.preflight(bucket)
         body = blobs.stage([data])
         object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
     except WritesHeld:
@@ -77,12 +78,12 @@ def read(name: str) -> dict[str, str]:
 def remove(region: str, bucket: Bucket) -> None:
     """Remove a drill's bucket from this region, with its rules and jobs."""
     with transaction.atomic():
-        if decisions.find(region, bucket.name):
-            decisions.forget(region, bucket.name)
-        for rule in decisions.rules_to(region).filter(bucket=bucket.name):
-            rule_writes.delete_rule(rule=rule, author=decisions.AUTHOR)
+        if main_sites.find(region, bucket.name):
+            main_sites.forget(region, bucket.name)
+        for rule in main_sites.rules_to(region).filter(bucket=bucket.name):
+            rule_writes.delete_rule(rule=rule, author=main_sites.AUTHOR)
         for job in CopyJob.objects.filter(bucket=bucket.name):
-            forget_job(job.name, decisions.AUTHOR)
+            forget_job(job.name, main_sites.AUTHOR)
     # The worker tries again later.
     with suppress(BucketNotEmpty, BucketStillFilling, WriteRefused):
         deletes = [object_writes.Delete(entry.key) for entry in listing.all_versions(bucket)]

@@ -8,23 +8,23 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from replication.log import bucket_writes
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
-from replication.regions import rule_writes
 from replication.regions.core.drill_names import DRILL_OWNER
-from replication.regions.core.failover import Phase
 from replication.regions.failover import (
-    actions,
-    decisions,
     drill_buckets,
     drills,
-    exchange,
-    plan,
-    reports,
+    lag_reports,
+    main_sites,
+    operator_steps,
+    report_exchange,
+    takeover_plan,
 )
+from replication.regions.failover.core import Phase
 from replication.regions.failover.drills import Drill, DrillSchedule
 from replication.regions.region_endpoints import DRILL, FAILOVER, DrillStep
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock, stopping
 from rs3gw.common.errors import Rs3gwError
 
@@ -61,7 +61,7 @@ class DrillRun:
 
     def _prepare(self) -> None:
         self._begin(f"Create a bucket and copy it to {self._region}")
-        exchange.ask(self._region, FAILOVER, {"decisions": []})
+        report_exchange.ask(self._region, FAILOVER, {"decisions": []})
         region = ReplicationRegion.objects.get(name=self._region)
         if not region.is_enabled:
             raise ControlError(f"Replication to {region.name} is paused.")
@@ -70,7 +70,7 @@ class DrillRun:
         self._write_here()
         self._wait(lambda: self._ask_partner("read") == self._written)
         # The other region may ask any of our nodes which buckets are copied.
-        self._wait(lambda: reports.is_known_to_members(self._region, self._name))
+        self._wait(lambda: lag_reports.is_known_to_members(self._region, self._name))
 
     def _fail_over(self) -> None:
         self._begin(f"Write, then force a fail-over to {self._region}")
@@ -93,15 +93,17 @@ class DrillRun:
 
     def _return(self) -> None:
         self._begin(f"Return by a planned fail-over while {self._region} takes writes")
-        self._wait(lambda: actions.promote(self._region, buckets=[self._name], author="drill"))
+        self._wait(
+            lambda: operator_steps.promote(self._region, buckets=[self._name], author="drill")
+        )
         self._wait(
             lambda: (
                 self._phase() is Phase.CANCELLED or (not self._write_there() and self._write_here())
             )
         )
         if self._phase() is Phase.CANCELLED:
-            decision = decisions.find(self._region, self._name)
-            raise ControlError(plan.status_of(decision, self._region))
+            decision = main_sites.find(self._region, self._name)
+            raise ControlError(takeover_plan.status_of(decision, self._region))
         last_there, first_here = sorted(self._written_at.values())[-2:]
         # A planned fail-over promises that everything is here at its first write.
         lost = self._written.items() - drill_buckets.read(self._name).items()
@@ -154,12 +156,12 @@ class DrillRun:
         return stored is not None and stored.state == drills.RUNNING
 
     def _phase(self) -> Phase | None:
-        decision = decisions.find(self._region, self._name)
+        decision = main_sites.find(self._region, self._name)
         return decision.phase if decision else None
 
     def _ask_partner(self, action: str) -> Any:
         message = DrillStep(bucket=self._name, action=action)
-        return exchange.ask(self._region, DRILL, message, ASK_SECONDS)
+        return report_exchange.ask(self._region, DRILL, message, ASK_SECONDS)
 
     def _write_here(self) -> bool:
         return self._record_write(drill_buckets.write(self._name))

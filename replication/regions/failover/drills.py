@@ -10,10 +10,10 @@ from django.db import transaction
 
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.core.failover import parse
-from replication.regions.failover import exchange
+from replication.regions.failover import report_exchange
+from replication.regions.failover.core import parse
 from rs3gw.common import clock, identity
 
 SCOPE = "drill"
@@ -89,7 +89,7 @@ def latest() -> dict[str, Drill]:
     """Return the last drill that passed or failed, for each region that still has an agreement."""
     return {
         region: drill
-        for region in exchange.partners()
+        for region in report_exchange.partners()
         for drill in reversed(history(region))
         if drill.state in (PASSED, FAILED)
     }
@@ -144,5 +144,5 @@ def save_schedule(region: str, schedule: DrillSchedule, *, author: str) -> None:
     check_schedule(schedule)
     value = None if schedule == DrillSchedule() else asdict(schedule)
     if value:
-        exchange.partner(region)
+        report_exchange.partner(region)
     put_register(scope=SCHEDULE_SCOPE, name=region, value=value, author=author)

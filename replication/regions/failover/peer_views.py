@@ -5,7 +5,7 @@ from typing import Any
 
 from cluster.peer.serving import Caller, parsing_request, serve
 from replication.log.errors import ControlError
-from replication.regions.failover import drill_buckets, exchange, reports
+from replication.regions.failover import drill_buckets, lag_reports, report_exchange
 from replication.regions.region_endpoints import (
     DRILL,
     FAILOVER,
@@ -18,16 +18,18 @@ from replication.regions.region_endpoints import (
 @serve(FAILOVER, {ControlError: 409})
 def decisions(caller: Caller, message: dict[str, Any]) -> dict[str, Any]:
     with parsing_request():
-        return exchange.answer(exchange.partner(caller.region), message)
+        return report_exchange.answer(report_exchange.partner(caller.region), message)
 
 
 @serve(DRILL, {ControlError: 409})
 def drill_step(caller: Caller, step: DrillStep) -> dict[str, Any]:
     with parsing_request():
-        return drill_buckets.answer(exchange.partner(caller.region), step["bucket"], step["action"])
+        return drill_buckets.answer(
+            report_exchange.partner(caller.region), step["bucket"], step["action"]
+        )
 
 
 @serve(NODE_REPORTS)
 def node_reports(_: Caller, region: str) -> BucketReports:
-    buckets = reports.of_node(region) if region in exchange.partners() else []
+    buckets = lag_reports.of_node(region) if region in report_exchange.partners() else []
     return {"buckets": [asdict(one) for one in buckets]}

@@ -1,6 +1,6 @@
 """Background tasks of fail-over."""
 
-from replication.regions.failover import worker
+from replication.regions.failover import supervision
 from rs3gw.common.background_tasks.declarations import Every, background_task
 
 
@@ -11,4 +11,4 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
 )
 def supervise_failover(**_: object) -> None:
     """Start the fail-over thread of each partner region, and clean up after drills."""
-    worker.supervise()
+    supervision.supervise()

@@ -8,17 +8,19 @@ from uuid import UUID
 from django.conf import settings
 
 from replication.core.events import REGISTER_KINDS, EventKind, ReplicationEvent
-from replication.core.failures import Cause, reason_text
+from replication.core.failure_causes import Cause, reason_text
 from replication.core.own_region import why_it_stays
-from replication.log import entries, stand_ins
+from replication.log import entries
+from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.envelope import Batch, ItemResult
-from replication.log.core.lanes import DELIVERED_CODES
+from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
-from replication.regions import delete_guard, pairing_keys, secrets_between_regions
-from replication.regions.gate import buckets, protection, rights
-from replication.regions.gate.buckets import Admitted
-from replication.regions.gate.core.admission import Refused, Source
+from replication.regions import pairing_keys, secrets_between_regions
+from replication.regions.delete_guard import delete_counts
+from replication.regions.gate import change_rights, destination_buckets, protection
+from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.gate.core.refusal import Refusal
+from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.refusals import services as refusals
 from rs3gw.common.errors import SealError
 from rs3gw.storage import selectors
@@ -55,7 +57,7 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        return delete_guard.screen(events, self._region)
+        return delete_counts.screen(events, self._region)
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         checked = protection.check(event, bucket)
@@ -100,7 +102,7 @@ class Gate:
         decision = self._decide(event)
         if isinstance(decision, Refusal):
             return decision
-        checked = rights.check(event, decision)
+        checked = change_rights.check(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entries.TOMBSTONE_KINDS
         if is_delete and bucket and bucket.history and not isinstance(checked, Refusal):
@@ -124,7 +126,7 @@ class Gate:
         return decision
 
     def _admit(self, source: Source) -> Admitted | Refusal:
-        decision = buckets.admit(self._region, source, self._first.get(source.name))
+        decision = destination_buckets.admit(self._region, source, self._first.get(source.name))
         if isinstance(decision, Refused):
             return Refusal("parked", Cause.NOT_ALLOWED, decision.reason)
         self._first.setdefault(source.name, source)

@@ -9,13 +9,14 @@ from django.conf import settings
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, parsing_request, serve
 from cluster.rpc import call
-from replication.log import bucket_state, transport
+from replication.log import bucket_state
+from replication.log.sending import event_transport
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions import routing
-from replication.regions.core.rewriting import Passage
-from replication.regions.gate import buckets
-from replication.regions.gate.core.admission import Refused, Source
+from replication.regions.gate import destination_buckets
+from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.region_endpoints import PERMISSION, PermissionAnswer
+from replication.regions.sending import region_routes
+from replication.regions.transforms.core.event_rewriting import Passage
 from rs3gw.storage.models import Bucket
 
 REASON_CHARS_MAX = 500
@@ -56,7 +57,7 @@ def ask(region: str, *, bucket: Bucket, destination_bucket: str) -> Permission |
         "same_as": [passage.incarnation(i) for i in bucket_state.other_incarnations(incarnation)],
     }
     try:
-        client = transport.reachable_client(routing.destination_of(row))
+        client = event_transport.reachable_client(region_routes.destination_of(row))
         reply = call(client, PERMISSION, question)
     except PeerError:
         return None
@@ -71,7 +72,7 @@ def answer(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
     """Answer what the gate would decide about a bucket of the region that asks."""
     with parsing_request():
         source = Source.from_record(str(UUID(question["incarnation"])), question)
-        decision = buckets.admit(caller.region, source)
+        decision = destination_buckets.admit(caller.region, source)
     if isinstance(decision, Refused):
         return {"refusal": decision.reason, "is_copy": False}
     return {"refusal": "", "is_copy": decision.is_copy}

@@ -6,21 +6,21 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.failures import Cause
+from replication.core.failure_causes import Cause
 from replication.log import entries
 from replication.models import AppliedActor
-from replication.regions.core.refusals import KEPT_BY_HISTORY
 from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
+from replication.regions.refusals.core import KEPT_BY_HISTORY
 from rs3gw.common import clock, database
-from rs3gw.storage import attributes, history, rows, versions
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, Attribute, supersedes
-from rs3gw.storage.core.history import needed_versions
+from rs3gw.storage import past_versions, rows, version_attributes, versions
+from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.placing import is_away
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
+from rs3gw.storage.core.version_at_time import needed_versions
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
 
 _BY_DOT = "SELECT id FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _HAS_LOCK = (
@@ -105,7 +105,7 @@ def _may_pass_lock_on(old: Entry, new: Entry) -> bool:
     """Return whether a lock is as safe under a new dot. A hold there cannot name its region."""
     hold = _attribute(old, LEGAL_HOLD)
     is_held_here = locks.is_held(old.headers.lock) and _is_kept_here(old, LEGAL_HOLD, hold)
-    return not is_held_here and not attributes.read(VersionDot(new.actor, new.seq))
+    return not is_held_here and not version_attributes.read(VersionDot(new.actor, new.seq))
 
 
 def _with_lock_of(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
@@ -202,7 +202,7 @@ def _is_kept_here(entry: Entry, name: str, current: Attribute | None) -> bool:
 
 
 def _attribute(entry: Entry, name: str) -> Attribute | None:
-    changed = attributes.read(VersionDot(entry.actor, entry.seq))
+    changed = version_attributes.read(VersionDot(entry.actor, entry.seq))
     return next((one for one in changed if one.name == name), None)
 
 
@@ -219,7 +219,7 @@ def _is_stored(version: VersionDot) -> bool:
 
 
 def _needed(bucket: Bucket, key: str) -> set[str]:
-    oldest_hlc = history.last_hlc(history.oldest_kept(bucket))
+    oldest_hlc = past_versions.last_hlc(past_versions.oldest_kept(bucket))
     return needed_versions(rows.read_siblings(bucket.pk, key), oldest_hlc)
 
 

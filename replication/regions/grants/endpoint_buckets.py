@@ -22,7 +22,8 @@ from replication.models import (
     Unsent,
 )
 from replication.regions import grant_rows
-from replication.regions.core.grants import (
+from replication.regions.destinations import names_of_endpoint
+from replication.regions.grants.core import (
     ROOT,
     Usage,
     Verdict,
@@ -30,8 +31,7 @@ from replication.regions.core.grants import (
     reserves,
     verdict_for,
 )
-from replication.regions.core.imports import Options
-from replication.regions.destinations import names_of_endpoint
+from replication.regions.importing.core.import_plan import Options
 from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
 
@@ -167,12 +167,12 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
 
 def _exists(region: ReplicationRegion, bucket: str) -> bool:
     # Imported here because the S3 client library is large.
-    from replication.regions.s3_endpoints import buckets, endpoint, errors
+    from replication.regions.s3_endpoints import endpoint_client, endpoint_connection, errors
     from rs3gw.common.s3_client.error_responses import is_absent
 
     try:
-        accesses = buckets.accesses_of(region, timeout_seconds=ASK_SECONDS)
-        access, client = endpoint.first_that_answers(accesses, bucket)
+        accesses = endpoint_connection.accesses_of(region, timeout_seconds=ASK_SECONDS)
+        access, client = endpoint_client.first_that_answers(accesses, bucket)
         with errors.translated(access.endpoint), errors.ignoring(is_absent):
             client.head_bucket(Bucket=bucket)
             return True

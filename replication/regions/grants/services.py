@@ -4,15 +4,16 @@ from collections.abc import Iterable
 
 from cluster import selectors as cluster
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions import destinations, grant_rows, rule_writes
-from replication.regions.core.grants import ROOT, checked_patterns, is_made_through_s3
+from replication.regions import destinations, grant_rows
+from replication.regions.grants.core import ROOT, checked_patterns, is_made_through_s3
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 

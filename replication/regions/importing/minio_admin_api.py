@@ -10,8 +10,8 @@ from urllib.parse import quote, unquote, urlencode
 
 from botocore.exceptions import ClientError
 
-from replication.regions.core import minio_formats
-from replication.regions.core.imports import Listed
+from replication.regions.importing.core import minio_formats
+from replication.regions.importing.core.import_plan import Listed
 from replication.regions.s3_endpoints.errors import translated
 from rs3gw.common.errors import Rs3gwError
 

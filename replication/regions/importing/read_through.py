@@ -16,14 +16,21 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.log import consistency, job_owners, links
+from replication.log import job_owners
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
+from replication.log.sending import link_breakers
+from replication.log.writes import bucket_consistency
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
-from replication.regions.core import import_history
-from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
-from replication.regions.importing.history import KeyHistory, entries_of, marker_of
-from replication.regions.importing.storing import (
+from replication.regions.importing.core import version_comparison
+from replication.regions.importing.core.import_plan import (
+    WHOLE_BYTES_MAX,
+    Found,
+    Options,
+    problem_of,
+)
+from replication.regions.importing.exact_versions import KeyHistory, entries_of, marker_of
+from replication.regions.importing.fetched_objects import (
     Overtaken,
     Transfer,
     import_version,
@@ -38,7 +45,7 @@ from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 
 if TYPE_CHECKING:
-    from replication.regions.importing.source import Source
+    from replication.regions.importing.source_bucket import Source
 
 # A process learns of a new import within this time, so that not every 404 asks the database.
 CACHE_SECONDS = 1.0
@@ -110,7 +117,7 @@ def seek(
             return None
         if not is_stored:
             return _entry_at_source(bucket, source_object)
-        consistency.preflight(bucket)
+        bucket_consistency.preflight(bucket)
         with suppress(Overtaken):
             import_version(source, bucket, source_object.listed, Transfer())
     return selectors.find_version(bucket, key)
@@ -121,9 +128,11 @@ def _seek_exact(
 ) -> Entry | None:
     """Return the version that a client would get if the import of its key were complete."""
     entries = entries_of(bucket, key, version_id)
-    local = import_history.by_id(entries)
-    written_here = {name for name, entry in local.items() if not import_history.is_imported(entry)}
-    live = import_history.in_order(entries)
+    local = version_comparison.by_id(entries)
+    written_here = {
+        name for name, entry in local.items() if not version_comparison.is_imported(entry)
+    }
+    live = version_comparison.in_order(entries)
     if live and live[-1].version_id in written_here:
         return live[-1]
     if written_here and (version_id or not bucket.versioning):
@@ -133,13 +142,13 @@ def _seek_exact(
         wanted = [one for one in versions if version_id in (None, one.version_id)]
         listed = next((one for one in reversed(wanted) if one.version_id not in written_here), None)
         if is_stored:
-            consistency.preflight(bucket)
+            bucket_consistency.preflight(bucket)
             history = KeyHistory(source, bucket, key, Transfer())
             history.sync(versions, with_attributes=bool(version_id))
             return selectors.find_version(bucket, key, version_id)
         if listed is None:
             return None
-        if not import_history.is_missing(listed, local):
+        if not version_comparison.is_missing(listed, local):
             return local[listed.version_id]
         if listed.is_delete:
             return marker_of(bucket, listed)
@@ -192,20 +201,20 @@ def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
 @contextmanager
 def _connected(job: CopyJob) -> Iterator["Source"]:
     """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
-    link = links.of_region(job.region)
+    link = link_breakers.of_region(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
-    if region is None or links.permission(link) is Permission.WAIT:
+    if region is None or link_breakers.permission(link) is Permission.WAIT:
         raise SourceUnavailable
     if not _fetches.acquire(timeout=WAIT_SECONDS_MAX):
         raise SourceUnavailable
     # The client library is large: only nodes that import load it.
-    from replication.regions.importing.source import connect
+    from replication.regions.importing.source_bucket import connect
 
     outcome, reason = Outcome.OK, ""
     try:
         yield connect(region, Options.from_json(job.options).source)
     except PeerError as error:
-        failure = links.outcome_of(error)
+        failure = link_breakers.outcome_of(error)
         # One object that may not be read does not mean that the source is down.
         if failure is not None and failure is not Outcome.CONFIG_ERROR:
             outcome, reason = failure, error.message
@@ -213,7 +222,7 @@ def _connected(job: CopyJob) -> Iterator["Source"]:
     except EventRefused:
         raise SourceUnavailable from None
     finally:
-        links.record(link, outcome, reason)
+        link_breakers.record(link, outcome, reason)
         _fetches.release()
 
 

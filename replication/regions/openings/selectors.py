@@ -6,9 +6,9 @@ from datetime import datetime
 
 from replication.log.bucket_owners import present_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
-from replication.regions.core.refusals import advice_on, is_problem, title_of
 from replication.regions.openings.services import is_of_former_owner
 from replication.regions.refusals import services as refusals
+from replication.regions.refusals.core import advice_on, is_problem, title_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,10 +10,10 @@ from typing import Any
 
 from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
+from replication.regions.refusals import refusal_registers
 from replication.regions.refusals import services as refusals
-from replication.regions.refusals import storing
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
 
@@ -82,7 +82,7 @@ def close_all(region: str, *, author: str) -> None:
 
 def require_gate_on_all_nodes() -> None:
     """Raise `ControlError` if a node here would still accept every change of a paired region."""
-    if older := storing.older_nodes():
+    if older := refusal_registers.older_nodes():
         raise ControlError(
             f"Upgrade {', '.join(older)} first: older releases accept the changes of every account "
             "of a paired region."

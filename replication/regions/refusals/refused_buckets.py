@@ -1,7 +1,7 @@
 """The buckets of this region that a paired region refuses as a whole, known to all nodes.
 
 While a bucket is refused, no large body is sent for it and copy jobs pass it over.
-`replication.regions.resending` begins and ends that.
+`replication.regions.copying.resending` begins and ends that.
 """
 
 from collections.abc import Mapping
@@ -11,7 +11,7 @@ from typing import Any
 from replication.core.rules import Rule
 from replication.log import bucket_owners, registers
 from replication.models import RefusedBucket
-from replication.regions.refusals import storing
+from replication.regions.refusals import refusal_registers
 from rs3gw.common import cache, clock
 
 SCOPE = "refused-bucket"
@@ -29,7 +29,7 @@ def of_rule(rule: Rule) -> RefusedBucket | None:
 
 def note(rule: Rule, reason: str, *, since: datetime) -> None:
     """Note that a rule's destination refuses what was written from `since` on, and why."""
-    reason = storing.storable(reason)
+    reason = refusal_registers.storable(reason)
     if known := RefusedBucket.objects.filter(region=rule.region, bucket=rule.bucket).first():
         is_same = (known.destination_bucket, known.reason) == (rule.target_bucket, reason)
         if is_same and known.since <= since:
@@ -40,13 +40,13 @@ def note(rule: Rule, reason: str, *, since: datetime) -> None:
         "reason": reason,
         "since_ms": int(since.timestamp() * 1000) - 1,
     }
-    storing.store(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
+    refusal_registers.store(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
 
 
 def end(region: str, bucket: str) -> None:
     """Note that a region no longer refuses a bucket."""
     if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
-        storing.store(SCOPE, f"{region}/{bucket}", None, _apply)
+        refusal_registers.store(SCOPE, f"{region}/{bucket}", None, _apply)
 
 
 def end_for_former_owner(region: str, bucket: str) -> None:

@@ -9,8 +9,7 @@ from django.db.models import QuerySet
 
 from replication.log import registers
 from replication.models import Refusal, RefusalCause
-from replication.regions.core import refusals as core
-from replication.regions.refusals import storing
+from replication.regions.refusals import core, refusal_registers
 from rs3gw.common import cache, clock, process_state
 from rs3gw.common.errors import Rs3gwError
 
@@ -42,11 +41,14 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
         key: The key of one of the changes, "" if it has none.
     """
     identity = {
-        "bucket": storing.storable(bucket, 63),
-        "account": storing.storable(account, 64),
+        "bucket": refusal_registers.storable(bucket, 63),
+        "account": refusal_registers.storable(account, 64),
         "cause": str(cause),
     }
-    example = {"message": storing.storable(message), "key": storing.storable(key)}
+    example = {
+        "message": refusal_registers.storable(message),
+        "key": refusal_registers.storable(key),
+    }
     try:
         _record(region, identity, example, max(count, 1))
     except (Rs3gwError, DatabaseError, OSError) as error:
@@ -108,7 +110,7 @@ def _record(
 
 
 def _store(region: str, slot: int, value: registers.Value, author: str) -> None:
-    storing.store(SCOPE, f"{region}/{slot}", value, _apply, author=author)
+    refusal_registers.store(SCOPE, f"{region}/{slot}", value, _apply, author=author)
 
 
 def _apply(name: str, value: Mapping[str, Any] | None) -> None:

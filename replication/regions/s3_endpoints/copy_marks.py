@@ -13,14 +13,14 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from replication.regions.core.s3_endpoint import (
+from replication.regions.s3_endpoints.core import (
     CONTENT_NAME,
     IDENTITY_NAME,
     Identity,
     parse_identity,
     sidecar_key,
 )
-from replication.regions.s3_endpoints.buckets import RemoteKey
+from replication.regions.s3_endpoints.endpoint_connection import RemoteKey
 from replication.regions.s3_endpoints.errors import ignoring
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES

@@ -17,11 +17,11 @@ from botocore.exceptions import ConnectionError as BotocoreConnectionError
 from django.db import OperationalError
 
 from cluster.errors import PeerError, PeerUnreachable
-from replication.core.failures import Cause, reason_text
+from replication.core.failure_causes import Cause, reason_text
+from replication.log.core.batch_results import UNFINISHED_CODE
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.core.lanes import UNFINISHED_CODE
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
-from replication.log.throttling import Halted
+from replication.log.sending.throttling import Halted
 from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of

@@ -9,14 +9,14 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from replication.core.events import ReplicationEvent
-from replication.core.failures import Cause
+from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log import entries
 from replication.log.bodies import open_body
 from replication.log.errors import EventRefused
-from replication.regions import rewriting
-from replication.regions.core.rewriting import body_steps, route_of
-from replication.regions.core.s3_endpoint import Identity, Piece, pieces_of, place_of
+from replication.regions.s3_endpoints.core import Identity, Piece, pieces_of, place_of
+from replication.regions.transforms import body_transforms
+from replication.regions.transforms.core.event_rewriting import body_steps, route_of
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
@@ -74,7 +74,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         BodyMissing: No reachable node has its bytes.
     """
     try:
-        shaped = rewriting.transformed(event_of(bucket, entry), rule)
+        shaped = body_transforms.transformed(event_of(bucket, entry), rule)
     except Rs3gwError as error:
         if error.retryable:
             raise

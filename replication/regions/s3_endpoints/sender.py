@@ -10,23 +10,23 @@ from django.db import connections
 
 from cluster.errors import PeerError, PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.failures import Cause, reason_text
+from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule, precedes
 from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original, Parcel
-from replication.log.throttling import Halted
+from replication.log.sending.throttling import Halted
 from replication.models import ReplicationRegion
-from replication.regions.core.copies import Answer, Span
-from replication.regions.delete_guard import DELETE_KINDS
-from replication.regions.s3_endpoints import buckets, index
-from replication.regions.s3_endpoints.endpoint import ping
+from replication.regions.core.copy_comparison import Answer, Span
+from replication.regions.delete_guard.delete_counts import DELETE_KINDS
+from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
+from replication.regions.s3_endpoints.endpoint_client import ping
 from replication.regions.s3_endpoints.errors import Result, result_of, translated
-from replication.regions.s3_endpoints.index import Copy
-from replication.regions.s3_endpoints.keys import Certainty, KeyUpdate, sync_key
-from replication.regions.s3_endpoints.unconfirmed import schedule_recheck
+from replication.regions.s3_endpoints.key_rechecks import schedule_recheck
+from replication.regions.s3_endpoints.key_sync import Certainty, KeyUpdate, sync_key
+from replication.regions.s3_endpoints.listing_comparison import Copy
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -37,7 +37,7 @@ TURN_SECONDS = 25.0
 
 
 class S3Sender:
-    def __init__(self, connection: buckets.Connection, bucket: str) -> None:
+    def __init__(self, connection: endpoint_connection.Connection, bucket: str) -> None:
         self._connection = connection
         self._bucket = bucket
 
@@ -90,7 +90,9 @@ class S3Sender:
         self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]
     ) -> Answer:
         """Compare originals with their copies; see `copying.remote_index.compare`."""
-        return index.compare(Copy(self._connection, bucket, incarnation), span, originals)
+        return listing_comparison.compare(
+            Copy(self._connection, bucket, incarnation), span, originals
+        )
 
     def _send_group(self, group: Sequence[Parcel], is_over: Callable[[], bool]) -> Result:
         """Bring one key up to date; errors that are not about this key alone are raised."""
@@ -130,8 +132,8 @@ class S3Sender:
         name = rule.target_bucket
         is_new = any(event.kind == EventKind.CREATE_BUCKET for event in events)
         may_create = is_new and self._connection.creates_buckets
-        if may_create and not buckets.exists(self._connection, name):
-            buckets.create(self._connection, name, source)
+        if may_create and not endpoint_connection.exists(self._connection, name):
+            endpoint_connection.create(self._connection, name, source)
 
 
 def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
@@ -139,7 +141,7 @@ def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
     if not rules:
         raise PeerUnreachable(f"No rule copies to {region.name}.")
     bucket = rules[0].target_bucket
-    return S3Sender(buckets.connect(region, bucket), bucket)
+    return S3Sender(endpoint_connection.connect(region, bucket), bucket)
 
 
 def _bucket_of(event: ReplicationEvent) -> Bucket | None:

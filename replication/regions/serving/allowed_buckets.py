@@ -16,13 +16,13 @@ from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import start_calls
 from replication.core.rules import Rule
-from replication.log import links
 from replication.log.errors import ControlError
+from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.region_endpoints import FORWARD_OFFER, OFFER, ForwardedOffer, Offer
 from replication.regions.serving import region_requests
 from rs3gw.storage import commit
-from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
 
 ENTRY_CHARS_MAX = 160
@@ -97,7 +97,7 @@ def save(region: str, buckets: Iterable[str]) -> None:
 def from_region(region: str, offer: Offer) -> None:
     save(region, offer["buckets"])
     forwarded = ForwardedOffer(region=region, buckets=offer["buckets"])
-    members = links.not_skipped(cluster_selectors.registered_peers())
+    members = link_breakers.not_skipped(cluster_selectors.registered_peers())
     start_calls(FORWARD_OFFER, [(node, forwarded) for node in members])
 
 

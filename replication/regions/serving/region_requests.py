@@ -9,17 +9,18 @@ from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, Handler, parsing_request, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call, start_calls
 from cluster.rpc.calls import PendingCalls
-from replication.log import transport
 from replication.log.core import frames
+from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
-from replication.regions import pairing_keys, routing
+from replication.regions import pairing_keys
+from replication.regions.sending import region_routes
 
 # An address that did not answer is skipped for so long, so that not every client waits for it.
 SKIP_SECONDS = 5.0
 PLAIN_BYTES_MAX = 16 * 2**20
 Request = TypeVar("Request", bound=Mapping[str, Any])
 Answer = TypeVar("Answer")
-_ENCRYPTED = bytes_of(transport.CONTENT_TYPE)
+_ENCRYPTED = bytes_of(event_transport.CONTENT_TYPE)
 
 
 def ask(
@@ -50,7 +51,7 @@ def _nodes_of(region: str) -> PeerGroup:
     row = ReplicationRegion.objects.filter(name=region).exclude(sealed_pairing_key="").first()
     if row is None:
         return PeerGroup(region, ())
-    return transport.peer_group(routing.destination_of(row), skip_seconds=SKIP_SECONDS)
+    return event_transport.peer_group(region_routes.destination_of(row), skip_seconds=SKIP_SECONDS)
 
 
 def _encrypted(region: str, endpoint: Endpoint[Request, Answer]) -> Endpoint[Request, Answer]:
@@ -63,7 +64,7 @@ def _encrypted(region: str, endpoint: Endpoint[Request, Answer]) -> Endpoint[Req
     return replace(
         endpoint,
         request=replace(
-            _request_format(endpoint), encode=encode, content_type=transport.CONTENT_TYPE
+            _request_format(endpoint), encode=encode, content_type=event_transport.CONTENT_TYPE
         ),
         answer=replace(plain, decode=lambda data: plain.decode(_decrypt(region, data, nonce))),
     )
@@ -102,7 +103,7 @@ def answering(
 
 def _encrypt(region: str, data: bytes, about: str) -> bytes:
     return b"".join(
-        transport.Coding(secret=pairing_keys.signing_secret(region)).encode([data], about)
+        event_transport.Coding(secret=pairing_keys.signing_secret(region)).encode([data], about)
     )
 
 

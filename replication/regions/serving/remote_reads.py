@@ -11,10 +11,10 @@ from cluster.errors import PeerError
 from replication.core.events import ReplicationEvent
 from replication.log import entries
 from replication.log.errors import ReadRefused
-from replication.log.selectors import applied
+from replication.log.status.selectors import applied
 from replication.regions import pairing_keys
-from replication.regions.gate import buckets, rights
-from replication.regions.gate.core.admission import Refused, Source
+from replication.regions.gate import change_rights, destination_buckets
+from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.region_endpoints import (
     READ_ENTRY,
     READ_PIECE,
@@ -24,7 +24,7 @@ from replication.regions.region_endpoints import (
 )
 from replication.regions.secrets_between_regions import from_region
 from replication.regions.serving import region_requests
-from replication.regions.serving.source import PIECE_BYTES
+from replication.regions.serving.read_answers import PIECE_BYTES
 from rs3gw.common import clock
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -88,10 +88,10 @@ def _admitted(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEve
             return None
         record = {"owner": bucket.owner, "region": bucket.region}
     source = Source.from_record(event.bucket_incarnation, {**record, "name": bucket.name})
-    decision = buckets.admit(region, source)
+    decision = destination_buckets.admit(region, source)
     if source.account != bucket.owner or isinstance(decision, Refused) or decision.bucket != bucket:
         return None
-    checked = rights.check(event, decision)
+    checked = change_rights.check(event, decision)
     return checked if isinstance(checked, ReplicationEvent) else None
 
 

@@ -8,7 +8,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, JobState
-from replication.repair.healing import report
+from replication.repair.healing import body_health
 from rs3gw.common.units import format_bytes, format_rate
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text
 
@@ -52,7 +52,7 @@ class HealingJobAdmin(JobAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show unmet placement requirements above the list."""
-        summary = report.summary()
+        summary = body_health.summary()
         for text in (*summary.violations, summary.withheld):
             if text:
                 messages.warning(request, text)

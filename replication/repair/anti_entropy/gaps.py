@@ -25,8 +25,6 @@ from cluster.core.electorate import Electorate, majority
 from cluster.core.node import Liveness, NodeInfo
 from cluster.rpc import call
 from cluster.services import LeaveProgress
-from replication.log import backfill, progress
-from replication.log import transport as replication_transport
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import (
@@ -35,7 +33,10 @@ from replication.log.member_endpoints import (
     RegisterQuery,
     WriterQuery,
 )
-from replication.log.selectors import frontiers
+from replication.log.receiving import backfill
+from replication.log.sending import event_transport
+from replication.log.status import member_progress
+from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor
 from replication.repair import index_repair
 from replication.repair.core.missing_changes import have_applied, highest_applied
@@ -99,7 +100,7 @@ def close_gaps() -> int:
     known: dict[str, Mapping[int, int]] = {}
     for node in peers:
         try:
-            known[node.node_id] = replication_transport.read_frontiers(node)
+            known[node.node_id] = event_transport.read_frontiers(node)
         except transport.PeerError as error:
             logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
     _check_hand_over(known)
@@ -124,8 +125,8 @@ def fetch_missing(node: NodeInfo) -> int:
     Raises:
         PeerError: The member stopped answering; asking again is safe.
     """
-    highest = replication_transport.read_frontiers(node, is_highest=True)
-    known = replication_transport.read_frontiers(node)
+    highest = event_transport.read_frontiers(node, is_highest=True)
+    known = event_transport.read_frontiers(node)
     _join_control(node)
     own = frontiers()
     lacking = sorted(actor for actor, seq in highest.items() if seq > own.get(actor, 0))
@@ -250,8 +251,8 @@ def _frontiers_of(node: NodeInfo) -> Frontiers:
     """Return a member's frontiers; if it does not answer, the ones it last reported."""
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
-            return replication_transport.read_frontiers(node)
-    reported = progress.last_reported(node.node_id, node.actor)
+            return event_transport.read_frontiers(node)
+    reported = member_progress.last_reported(node.node_id, node.actor)
     return {int(actor): seq for actor, seq in reported.items()}
 
 

@@ -12,7 +12,7 @@ from django.db import connection
 from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_of
 from replication.log import registers
 from replication.repair.anti_entropy import index_sums
-from replication.repair.core.index_sums import SPAN_ENTRIES, Range
+from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
 from replication.repair.index_repair import is_text
 from rs3gw.common.database import Row, fetch_all
 from rs3gw.storage.models import Bucket

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from replication.models import IndexSumState
 from replication.repair.anti_entropy.triggers import SOURCES, install
-from replication.repair.core.index_sums import (
+from replication.repair.core.sum_arithmetic import (
     MODULUS,
     SECTION_SPANS,
     SPAN_ENTRIES,

@@ -8,9 +8,9 @@ from rest_framework.response import Response
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst
 from replication.models import Comparison
-from replication.repair.anti_entropy import comparisons
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import ModelSerializer, Serializer
+from replication.repair.anti_entropy import comparison_jobs
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import ModelSerializer, Serializer
 
 
 class ComparisonSerializer(ModelSerializer):
@@ -75,6 +75,6 @@ class ComparisonViewSet(JobViewSet):
         """Let the worker compare this node with one peer, or with every one that is alive."""
         form = ComparisonWishSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        started = comparisons.start(**form.validated_data, author=request.user.get_username())
+        started = comparison_jobs.start(**form.validated_data, author=request.user.get_username())
         answer = ComparisonSerializer(started, many=True)
         return Response(answer.data, status=status.HTTP_202_ACCEPTED)

@@ -12,8 +12,8 @@ from replication.jobs.api import ChangedByServices
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
 from replication.repair import eviction
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import ModelSerializer
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import ModelSerializer
 
 
 class EvictionSerializer(ModelSerializer):

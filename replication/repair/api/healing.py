@@ -10,12 +10,12 @@ from rest_framework.views import APIView
 
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
+from replication.log.body_holders import current
 from replication.log.core.body_placement import Load
-from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
-from replication.repair.healing import report, worker
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
+from replication.repair.healing import body_health, healing_jobs
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 
 MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 
@@ -150,8 +150,8 @@ class HealingJobViewSet(JobViewSet):
         """Start a check of placement (`audit`) or of checksums (`scrub`) for all bodies."""
         author = request.user.get_username()
         if data["kind"] == JobKind.SCRUB:
-            return worker.start_scrub("asked for", author=author)
-        return worker.start_walk(JobKind.AUDIT, "asked for", current(), author=author)
+            return healing_jobs.start_scrub("asked for", author=author)
+        return healing_jobs.start_walk(JobKind.AUDIT, "asked for", current(), author=author)
 
 
 class DamagedViewSet(ReadOnlyViewSet):
@@ -172,8 +172,8 @@ class HealingView(APIView):
     @operation("cluster_healing", answer=HealingSerializer)
     def get(self, request: Request) -> Response:
         """Return what is missing, damaged or cannot be placed as it should."""
-        counts = {name: asdict(load) for name, load in report.counts().items()}
-        return Response({**asdict(report.summary()), "counts": counts})
+        counts = {name: asdict(load) for name, load in body_health.counts().items()}
+        return Response({**asdict(body_health.summary()), "counts": counts})
 
 
 class PlacementView(APIView):
@@ -186,8 +186,10 @@ class PlacementView(APIView):
         """Return the placement of bodies now, and after `node` left or had another weight."""
         plan = None
         if data.get("node"):
-            plan = report.plan_with(data["node"], weight=0.0 if data["leaving"] else data["weight"])
-        preview = report.preview(plan)
+            plan = body_health.plan_with(
+                data["node"], weight=0.0 if data["leaving"] else data["weight"]
+            )
+        preview = body_health.preview(plan)
         moved = Load()
         for move in preview.moves:
             moved = moved.plus(move.load)

@@ -18,10 +18,10 @@ from replication.log.core.body_placement import pause_seconds
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
-from replication.repair.healing import peers, transfers
+from replication.repair.healing import body_requests, transfers
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.storage import body_upkeep, commit, garbage_collector, row_sums, rows
+from rs3gw.storage import body_upkeep, commit, row_checks, rows, unused_bodies
 from rs3gw.storage.body_upkeep import CheckResult
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
@@ -100,7 +100,7 @@ def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Compare the rows of the index with their sums; return whether all were read."""
     while turn.should_continue():
         began_at = clock.monotonic()
-        last, damaged = row_sums.check_next_rows(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
+        last, damaged = row_checks.check_next_rows(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
         if not last:
             turn.job.cursor = f"{SUMS}0:0"
             return True
@@ -160,7 +160,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
         path = body_upkeep.quarantine_inline(sha256, now_ms=clock.now_ms())
     if path is None:
         return False
-    is_needed = garbage_collector.is_referenced(sha256)
+    is_needed = unused_bodies.is_referenced(sha256)
     row = DamagedBody(
         sha256=sha256,
         path=str(path.relative_to(settings.RS3GW_DATA_DIR)),
@@ -183,7 +183,9 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
 
 
 def _is_elsewhere(sha256: str, reading: CheckResult) -> bool:
-    answers = peers.ask_all(peers.reachable(), [(sha256, _size_of(sha256, reading))])
+    answers = body_requests.ask_all(
+        body_requests.reachable(), [(sha256, _size_of(sha256, reading))]
+    )
     return any(answer.present for answer in answers.values())
 
 
@@ -232,7 +234,7 @@ def _check(item: HealingItem) -> int:
     if reading is not None and reading.problem and quarantine(item.sha256, reading):
         return 1
     # The body is intact after all, or gone.
-    if reading is None and garbage_collector.is_referenced(item.sha256):
+    if reading is None and unused_bodies.is_referenced(item.sha256):
         note_damage(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
     else:
         HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()

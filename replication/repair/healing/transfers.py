@@ -18,9 +18,9 @@ from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
+from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop, retry_seconds
-from replication.log.placement import holder_ids
-from replication.log.throttling import Halted
+from replication.log.sending.throttling import Halted
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -30,10 +30,10 @@ from replication.models import (
     ItemKind,
     StorageClass,
 )
-from replication.repair.healing import peers
-from replication.repair.healing.peers import NOTHING, Body, Holding
+from replication.repair.healing import body_requests
+from replication.repair.healing.body_requests import NOTHING, Body, Holding
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, body_upkeep, commit, garbage_collector, rows
+from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
 from rs3gw.storage.errors import StorageError
 
 BATCH_ITEMS = 32
@@ -74,7 +74,7 @@ def count(name: str, bodies: int, size_bytes: int) -> None:
 
 def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
     """Queue bodies for fetching; with `is_urgent`, only those with at most one copy elsewhere."""
-    answers = peers.ask_all(peers.reachable(), lacking)
+    answers = body_requests.ask_all(body_requests.reachable(), lacking)
     counted = []
     for sha256, size_bytes in lacking:
         copies = sum(sha256 in answer.present for answer in answers.values())
@@ -95,8 +95,8 @@ def fetch_missing(turn: Turn[HealingJob]) -> None:
 
 def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     needed = [item for item in batch if _is_needed(item)]
-    nodes = peers.reachable()
-    answers = peers.ask_all(nodes, [(item.sha256, item.size_bytes) for item in needed])
+    nodes = body_requests.reachable()
+    answers = body_requests.ask_all(nodes, [(item.sha256, item.size_bytes) for item in needed])
     if StorageClass.objects.exists():
         at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
         for item in needed:
@@ -127,7 +127,7 @@ def _is_needed(item: HealingItem) -> bool:
     is_here = blobs.stored_bytes(item.sha256) is not None
     if not is_here and bodies.is_inline(item.size_bytes):
         is_here = rows.read_inline(item.sha256) is not None
-    if is_here or not garbage_collector.is_referenced(item.sha256):
+    if is_here or not unused_bodies.is_referenced(item.sha256):
         _delete([item], is_repaired=is_here)
         return False
     return True
@@ -141,7 +141,7 @@ def _fetch(
     for node in holders:
         with slots[node.node_id]:
             try:
-                staged = peers.fetch(node, item.sha256, item.size_bytes, halted.is_set)
+                staged = body_requests.fetch(node, item.sha256, item.size_bytes, halted.is_set)
                 if staged is not None:
                     staged.install()
                     return Outcome(item, staged)
@@ -160,7 +160,7 @@ def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> Outc
     """Fetch a body that no node has from a storage class."""
     chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
-        staged = blobs.stage_stored(peers.pace.paced(chunks, turn.is_halted))
+        staged = blobs.stage_stored(body_requests.pace.paced(chunks, turn.is_halted))
         if staged.sha256_hex != item.sha256:
             staged.discard()
             return Outcome(item, problem=NO_SOURCE)
@@ -216,7 +216,7 @@ def move_away(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     A body stays here while fewer than `RS3GW_REPLICATION_FACTOR` of those nodes say that they have
     it, if it arrived within `RS3GW_BLOB_GRACE`, and if it is a part of an open upload.
     """
-    nodes = {node.node_id: node for node in peers.reachable()}
+    nodes = {node.node_id: node for node in body_requests.reachable()}
     if send_to(turn, misplaced, nodes, holder_ids):
         _drop_confirmed(turn, misplaced)
 
@@ -250,14 +250,16 @@ def ask_targets(
         for node_id in targets(body[0]):
             if node_id in nodes:
                 wanted.setdefault(node_id, []).append(body)
-    return {node_id: peers.ask(nodes[node_id], bodies) for node_id, bodies in wanted.items()}
+    return {
+        node_id: body_requests.ask(nodes[node_id], bodies) for node_id, bodies in wanted.items()
+    }
 
 
 def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
     if turn.is_halted():
         return False
     try:
-        is_sent = peers.send(node, *body, turn.is_halted)
+        is_sent = body_requests.send(node, *body, turn.is_halted)
     except Halted:
         return False
     except PeerError as error:
@@ -281,7 +283,7 @@ def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     marks = [DropMark(sha256=sha256, marked_at=clock.utcnow()) for sha256 in names]
     commit.run(lambda: DropMark.objects.bulk_create(marks))
     try:
-        nodes = {node.node_id: node for node in peers.reachable()}
+        nodes = {node.node_id: node for node in body_requests.reachable()}
         answers = ask_targets(misplaced, nodes, holder_ids)
         if turn.is_halted():
             return

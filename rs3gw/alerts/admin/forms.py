@@ -6,8 +6,8 @@ from typing import Any
 from django import forms
 
 from rs3gw.alerts import mail, selectors
+from rs3gw.alerts.core.alert_rules import Rule, Severity, make_rule
 from rs3gw.alerts.core.measures import MEASURES, Unit
-from rs3gw.alerts.core.rules import Rule, Severity, make_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
 from rs3gw.common.units import exact_duration

@@ -14,8 +14,8 @@ from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.admin.forms import MUTES, RuleForm, add_error
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.measures import format_value
-from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError

@@ -1,7 +1,7 @@
 """URLs of the alerts API."""
 
 from rs3gw.alerts.api import views
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_paths import api_path
 
 urlpatterns = [
     api_path("alerts/", views.AlertsView.as_view(), "alerts"),

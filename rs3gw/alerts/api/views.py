@@ -18,10 +18,10 @@ from rs3gw.alerts.api.serializers import (
     MailServerSerializer,
     SavedAlertChannelSerializer,
 )
-from rs3gw.alerts.core.rules import check, make_rule
+from rs3gw.alerts.core.alert_rules import check, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, operation
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, operation
 
 
 def _state_of(name: str) -> selectors.RuleState:

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.episodes import Span, episodes
-from rs3gw.alerts.core.rules import Rule
 
 Key = tuple[str, str]
 

@@ -6,7 +6,7 @@ Alerts and the preview use the same function, so a rule does what its preview sh
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from rs3gw.alerts.core.rules import Rule
+from rs3gw.alerts.core.alert_rules import Rule
 
 # An alert ends after its value has been low for this long.
 CALM_SECONDS = 60.0

@@ -10,7 +10,7 @@ from rest_framework.response import Response
 
 from rs3gw.audit import services
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.web.api_access import Access
+from rs3gw.common.rest.api_access import Access
 
 
 class AuditSerializer(serializers.ModelSerializer[AuditEntry]):

@@ -3,7 +3,7 @@
 import re
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.logs.log_lines import without_secrets
+from rs3gw.common.logs.log_format import without_secrets
 
 CHARS_MAX = 300
 _CHARS_READ_MAX = 2000

@@ -1,1 +1,1 @@
-"""What the admin pages and REST operations of all packages build on."""
+"""What the admin pages of all packages build on."""

@@ -6,9 +6,9 @@ Lifting a limit for a while is not part of the configuration.
 from django.forms import model_to_dict
 
 from replication.core.schedule import check_rate, parse_schedule
-from replication.log import bandwidth
 from replication.log.api.bandwidth import NewLimitSerializer
 from replication.log.bucket_owners import is_limit_of_former_owner, owner_of_register
+from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
@@ -50,18 +50,18 @@ def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
     scope, _, bucket = name.partition("/")
     if change or scope != LimitScope.BUCKET:
         return None
-    return bucket, owner_of_register(bandwidth.BANDWIDTH_SCOPE, name, bucket)
+    return bucket, owner_of_register(bandwidth_limits.BANDWIDTH_SCOPE, name, bucket)
 
 
 def _save(change: Change, author: str) -> None:
     scope, _, limited = change.name.partition("/")
-    bandwidth.save_limit(scope=scope, name=limited, **change.after, author=author)
+    bandwidth_limits.save_limit(scope=scope, name=limited, **change.after, author=author)
 
 
 def _remove(name: str, author: str) -> None:
     scope, _, limited = name.partition("/")
     limit = BandwidthLimit.objects.get(scope=scope, name=limited)
-    bandwidth.delete_limit(limit=limit, author=author)
+    bandwidth_limits.delete_limit(limit=limit, author=author)
 
 
 BANDWIDTH = Section(

@@ -8,8 +8,8 @@ import json
 from contextlib import suppress
 from typing import Any
 
-from replication.log import bucket_writes
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import BadField, Fields, Kind, typed
 from rs3gw.config.core.plan import Action, Change
@@ -23,7 +23,7 @@ from rs3gw.s3.setting_handlers.handler_base import (
 )
 from rs3gw.s3.setting_handlers.versioning_setting import versioning_xml
 from rs3gw.storage import selectors
-from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
 
 VERSIONING = ("Enabled", "Suspended")

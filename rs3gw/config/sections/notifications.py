@@ -4,7 +4,7 @@ from rs3gw.config.core.document import Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import SECRET, TOKEN, Section
 from rs3gw.notifications import targets
-from rs3gw.notifications.core.targets import DEFAULTS, checked, needs_secret
+from rs3gw.notifications.core.target_settings import DEFAULTS, checked, needs_secret
 from rs3gw.notifications.models import NotificationTarget
 
 

@@ -5,7 +5,7 @@ from replication.regions.openings import services
 from rs3gw.config.core.document import BadField, Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
-from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.selectors import find_bucket, get_bucket
 
 

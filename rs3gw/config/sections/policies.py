@@ -5,7 +5,7 @@ import json
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, check_policy, sorted_names, text_of
-from rs3gw.s3.accounts import policies, users
+from rs3gw.s3.accounts import groups_and_policies, users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3Group, S3Policy
 
@@ -17,7 +17,7 @@ def _check_policy(name: str, fields: Fields) -> Fields:
 
 
 def _save_policy(change: Change, author: str) -> None:
-    policies.put_policy(change.name, text_of(change.after["policy"]), author=author)
+    groups_and_policies.put_policy(change.name, text_of(change.after["policy"]), author=author)
 
 
 def _check_group(name: str, fields: Fields) -> Fields:
@@ -26,7 +26,7 @@ def _check_group(name: str, fields: Fields) -> Fields:
 
 
 def _save_group(change: Change, author: str) -> None:
-    policies.put_group(change.name, **change.new_values(), author=author)
+    groups_and_policies.put_group(change.name, **change.new_values(), author=author)
 
 
 POLICIES = Section(
@@ -34,7 +34,7 @@ POLICIES = Section(
     right="s3.change_s3policy",
     read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
     save=_save_policy,
-    remove=lambda name, author: policies.delete_policy(name, author=author),
+    remove=lambda name, author: groups_and_policies.delete_policy(name, author=author),
 )
 GROUPS = Section(
     kind=Kind(
@@ -50,5 +50,5 @@ GROUPS = Section(
         for row in S3Group.objects.all()
     },
     save=_save_group,
-    remove=lambda name, author: policies.delete_group(name, author=author),
+    remove=lambda name, author: groups_and_policies.delete_group(name, author=author),
 )

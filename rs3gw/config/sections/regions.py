@@ -2,9 +2,9 @@
 
 from replication.core.region import is_node_address
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.api.regions import RegionSerializer
-from replication.regions.region_writes import S3Options, check_s3_region
+from replication.regions.connections import region_writes
+from replication.regions.connections.api.regions import RegionSerializer
+from replication.regions.connections.region_writes import S3Options, check_s3_region
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields, rest_defaults

@@ -6,8 +6,8 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Left, OnExit, PriorityClass, Rule
 from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import rule_writes
-from replication.regions.core.rewriting import check_rule
+from replication.regions.rules import rule_writes
+from replication.regions.transforms.core.event_rewriting import check_rule
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, check_fields, plain

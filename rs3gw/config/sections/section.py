@@ -12,7 +12,7 @@ from rest_framework import serializers
 from rs3gw.config.core.document import BadField, Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.s3.accounts.core.checks import check_user_policy
-from rs3gw.s3.core.policies.documents import PolicyError, parse_bucket_policy
+from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy
 
 # Names the variable that holds the secret of a new object.
 SECRET = "secret_from_env"  # noqa: S105  (the name of a field)

@@ -12,7 +12,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.admin import badge, trace_url
-from rs3gw.console.core.buttons import Button
+from rs3gw.common.web.buttons import Button
 from rs3gw.console.visible_text import shown
 
 BUTTON_HTML = (

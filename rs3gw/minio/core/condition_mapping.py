@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from rs3gw.s3.core.policies.conditions import compile_condition
+from rs3gw.s3.core.policies.condition_operators import compile_condition
 from rs3gw.s3.core.policies.wildcard import no_variables
 
 _CLAIM = "jwt:(aud|client_id|groups|iss|name|preferred_username|sub|upn)"

@@ -7,10 +7,10 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 from rs3gw.minio.core.server_config import DEFAULT_ID
-from rs3gw.notifications.core.rules import EVENTS
+from rs3gw.notifications.core.event_filters import EVENTS
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.notifications.core.documents import parse_notification
+from rs3gw.s3.notifications.core.notification_xml import parse_notification
 
 _RENAMED = {
     "s3:ObjectCreated:PutTagging": "s3:ObjectTagging:Put",

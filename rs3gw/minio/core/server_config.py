@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
-from rs3gw.notifications.core.targets import MINIO, MINIO_ACCESS
+from rs3gw.notifications.core.target_settings import MINIO, MINIO_ACCESS
 
 DEFAULT_ID = "_"
 _VARIABLE = re.compile(r"^# (MINIO_\w[^=\s]*)=(.*)$", re.MULTILINE)

@@ -5,7 +5,13 @@ from typing import Any
 from urllib.parse import quote_plus
 
 from rs3gw.common import hlc
-from rs3gw.notifications.core.messages import Facts, Message, as_json, message_id_of, time_text
+from rs3gw.notifications.core.event_messages import (
+    Facts,
+    Message,
+    as_json,
+    message_id_of,
+    time_text,
+)
 from rs3gw.storage.core.objects import ObjectHeaders
 
 # Events that have another name at MinIO.

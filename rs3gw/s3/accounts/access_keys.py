@@ -4,7 +4,8 @@ from datetime import datetime, timedelta
 
 from django.db.models import Q, QuerySet
 
-from replication.log import register_writes, registers
+from replication.log import registers
+from replication.log.writes import register_writes
 from rs3gw.common import cache, clock, ids
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError

@@ -7,11 +7,11 @@ the access. One that was put after the deletion is meant for the new account.
 import json
 from collections.abc import Iterator
 
-from replication.log.bucket_writes import setting_scope
+from replication.log.writes.bucket_writes import setting_scope
 from replication.models import Register
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.storage.models import Bucket, BucketState
 
 

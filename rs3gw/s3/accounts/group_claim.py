@@ -12,9 +12,9 @@ from django.db.models import Q
 from replication.models import Register
 from rs3gw.common.cache import cached
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.accounts import cache
-from rs3gw.s3.core.policies.group_claim import KEY, conditions_in
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.policies.model import Policy
+from rs3gw.s3.core.policies.needed_groups import KEY, conditions_in
 from rs3gw.s3.models import S3Policy
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -29,7 +29,7 @@ def shortened(claims: Claims, limits: Limits) -> Claims:
     """Return the claims without the groups that no policy needs."""
     if KEY not in claims or _DIGEST in claims:
         return claims
-    conditions = conditions_in((*_stored_policies(), *map(cache.parsed, _documents(limits))))
+    conditions = conditions_in((*_stored_policies(), *map(cached_users.parsed, _documents(limits))))
     return {**claims, KEY: conditions.needed(claims[KEY]), _DIGEST: [conditions.digest]}
 
 
@@ -49,7 +49,7 @@ def _digests(_: str) -> Callable[[tuple[str, ...]], str]:
 
     @lru_cache(maxsize=256)
     def digest(documents: tuple[str, ...]) -> str:
-        return conditions_in((*stored, *map(cache.parsed, documents))).digest
+        return conditions_in((*stored, *map(cached_users.parsed, documents))).digest
 
     return digest
 
@@ -63,7 +63,10 @@ def _stored_policies() -> list[Policy]:
     incarnations = [scope.removeprefix("bucket:") for scope in scopes]
     bucket_names = Bucket.objects.filter(incarnation__in=incarnations).values("name")
     buckets = Bucket.objects.filter(state__in=SERVED_STATES, name__in=bucket_names)
-    found = (*map(cache.policy, names), *(bucket_settings.of(bucket).policy for bucket in buckets))
+    found = (
+        *map(cached_users.policy, names),
+        *(bucket_settings.of(bucket).policy for bucket in buckets),
+    )
     return [policy for policy in found if policy is not None]
 
 

@@ -18,12 +18,13 @@ from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster
-from replication.log import register_writes, registers
+from replication.log import registers
+from replication.log.writes import register_writes
 from rs3gw.common import clock, ids
 from rs3gw.common.cache import cached, invalidate
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
-from rs3gw.s3.accounts import access_keys, cache, group_claim, users
+from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Principal
@@ -71,7 +72,7 @@ def issue(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
     It does not outlast the access key or the session that asks for it.
     """
     key_id, now_ms = "ASIA" + ids.new_access_key_id()[-16:], clock.now_ms()
-    source = cache.key(draft.source_key_id)
+    source = cached_users.key(draft.source_key_id)
     key_end_ms = clock.to_ms(source.ends_at) if source and source.ends_at else 0
     ends_ms = (now_ms + 1000 * duration_seconds, draft.expires_at_ms, key_end_ms)
     registers_watched = (
@@ -139,7 +140,7 @@ def _secret(token: str, seed: str, sealed_source: str) -> tuple[str, str]:
     return secret.decode(), secretbox.seal(secret, purpose=access_keys.PURPOSE)
 
 
-def key_of(access_key_id: str, token: str) -> cache.KeyFacts:
+def key_of(access_key_id: str, token: str) -> cached_users.KeyFacts:
     """Return temporary credentials as an access key; it has the id of their source key.
 
     Raises:
@@ -149,14 +150,14 @@ def key_of(access_key_id: str, token: str) -> cache.KeyFacts:
     source = check(session)
     rights = (source and source.rights) or Rights(
         Principal(session.account_id, session.user_id, session.user_id),
-        cache.policies_of(session.policies, session.groups),
+        cached_users.policies_of(session.policies, session.groups),
         context={name: tuple(values) for name, values in session.claims.items()},
     )
     limits = [
-        cache.policies_of(names) + ((cache.parsed(document),) if document else ())
+        cached_users.policies_of(names) + ((cached_users.parsed(document),) if document else ())
         for names, document in session.limits
     ]
-    return cache.KeyFacts(
+    return cached_users.KeyFacts(
         access_key_id=session.source_key_id,
         sealed_secret=_secret(token, session.seed, source.sealed_secret if source else "")[1],
         user_id=session.user_id,
@@ -170,7 +171,7 @@ def key_of(access_key_id: str, token: str) -> cache.KeyFacts:
     )
 
 
-def check(session: Session) -> cache.KeyFacts | None:
+def check(session: Session) -> cached_users.KeyFacts | None:
     """Return the source key of a valid session; None for a web identity.
 
     Raises:
@@ -183,10 +184,10 @@ def check(session: Session) -> cache.KeyFacts | None:
         raise S3Error("ExpiredToken", "A policy on groups has changed. Request new credentials.")
     source = None
     if not session.source_key_id:
-        account = cache.user(session.account_id)
+        account = cached_users.user(session.account_id)
         is_valid = bool(account and account.is_enabled and session.user_id.startswith(WEB_PREFIX))
         is_valid &= session.account_id == settings.RS3GW_STS_ACCOUNT
-    elif source := cache.key(session.source_key_id):
+    elif source := cached_users.key(session.source_key_id):
         is_valid = source.is_enabled and source.is_user_enabled
         is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
         is_valid &= source.ends_at is None or source.ends_at > clock.utcnow()
@@ -221,7 +222,7 @@ def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
         raise users.UserError("Specify either the access key ID of a session or a user.")
     if access_key_id and not KEY_ID.fullmatch(access_key_id):
         raise users.UserError("The access key ID of a session is ASIA and 16 more characters.")
-    if user and not WEB_USER_ID.fullmatch(user) and not cache.is_known(user):
+    if user and not WEB_USER_ID.fullmatch(user) and not cached_users.is_known(user):
         raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
     name = f"user/{user}" if user else f"key/{access_key_id}"
     value = {"revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}

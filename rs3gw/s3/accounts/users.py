@@ -12,7 +12,8 @@ from django.conf import settings
 from django.db.models import Count, Max, Q
 
 from cluster import selectors as cluster
-from replication.log import register_writes, registers
+from replication.log import registers
+from replication.log.writes import register_writes
 from replication.models import Register
 from replication.regions import grant_rows, rule_owners
 from rs3gw.common import cache, clock, ids, shared_state

@@ -9,7 +9,7 @@ from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
-from replication.regions.admin.grants import grants_table
+from replication.regions.grants.admin import grants_table
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
@@ -22,7 +22,7 @@ from rs3gw.s3.admin.keys import show_secret
 from rs3gw.s3.core.policies.review import review, warnings
 from rs3gw.s3.core.policies.templates import describe, policy_name, policy_text
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
-from rs3gw.s3.sts.history import list_sessions
+from rs3gw.s3.sts.issued_sessions import list_sessions
 from rs3gw.storage import selectors as storage
 
 USERS_SHOWN = 500

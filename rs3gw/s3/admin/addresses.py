@@ -9,7 +9,7 @@ from django.http import Http404, HttpRequest
 from django.urls import reverse
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.core.names import check_key
+from rs3gw.s3.core.name_checks import check_key
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 

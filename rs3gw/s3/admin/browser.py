@@ -7,17 +7,17 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
-from replication.log import selectors as replication
 from replication.log.errors import WriteIndeterminate
+from replication.log.status import selectors as replication
 from replication.models import OPEN_STATES, CopyJob
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3 import quotas
+from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
 from rs3gw.s3.objects import admin_actions
-from rs3gw.s3.objects.jobs import KINDS
+from rs3gw.s3.objects.bulk_jobs import KINDS
 from rs3gw.s3.objects.presigned_links import can_sign
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
@@ -91,7 +91,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "move_url": address("move-objects", **folder),
         "zip_url": address("download-objects", **folder),
         "jobs": CopyJob.objects.filter(bucket=bucket.name, kind__in=KINDS, state__in=OPEN_STATES),
-        "quotas": [one for one in quotas.usage_of(bucket) if one.tone != "ok"],
+        "quotas": [one for one in quota_checks.usage_of(bucket) if one.tone != "ok"],
         "size_max_bytes": settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
     }
     return respond(request, "s3/browse.html", context)

@@ -9,7 +9,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 
 from replication.jobs.admin import JOB_TONES
-from replication.log import selectors as replication
+from replication.log.status import selectors as replication
 from replication.models import CopyJob, JobState
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -17,7 +17,7 @@ from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import code_of, crumbs_of, folder_above
-from rs3gw.s3.objects import emptying, jobs, moving, restoring
+from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.models import Bucket
@@ -64,7 +64,7 @@ def regions_that_delete_too(bucket: Bucket, *, of_versions: bool) -> list[str]:
 @page("buckets/job/", "bucket-job")
 def show_job(request: HttpRequest) -> HttpResponse:
     require_permission(request, "replication.view_copyjob")
-    job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=jobs.KINDS)
+    job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=bulk_jobs.KINDS)
     context = {"title": str(job), "job": job, "tone": JOB_TONES.get(JobState(job.state), "off")}
     if selectors.find_bucket(job.bucket):
         context["back_url"] = address("browse", bucket=job.bucket, prefix=folder_above(job.key))

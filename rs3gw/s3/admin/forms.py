@@ -11,7 +11,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.core.policies.templates import TEMPLATES
 from rs3gw.s3.models import S3Group, S3Policy, S3User
-from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.quota_fields import QuotaForm
 
 POLICY_PREFIX = "policy:"

@@ -10,9 +10,9 @@ from django.http import HttpRequest, HttpResponse
 from replication.log.errors import ControlError
 from replication.models import ReplicationGrant
 from replication.regions import grant_rows
-from replication.regions.admin.grants import buckets_text, origin_text
-from replication.regions.core.grants import ROOT
 from replication.regions.grants import services
+from replication.regions.grants.admin import buckets_text, origin_text
+from replication.regions.grants.core import ROOT
 from rs3gw.common.web.admin import ServiceModelAdmin, long_text
 from rs3gw.s3.models import S3User
 

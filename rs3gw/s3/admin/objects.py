@@ -4,8 +4,8 @@ from django.conf import settings
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
+from replication.log.body_holders import holder_ids
 from replication.log.errors import WriteIndeterminate
-from replication.log.placement import holder_ids
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond

@@ -10,7 +10,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
-from rs3gw.s3.accounts import policies
+from rs3gw.s3.accounts import groups_and_policies
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.forms import PolicyField, names_field
 from rs3gw.s3.core.policies.review import review
@@ -37,7 +37,7 @@ class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.initial["members"] = policies.members_by_group().get(self.instance.name, [])
+        self.initial["members"] = groups_and_policies.members_by_group().get(self.instance.name, [])
 
 
 class _NamedAdmin(ServiceModelAdmin):
@@ -80,16 +80,16 @@ class S3PolicyAdmin(_NamedAdmin):
         return format_html('<pre class="json">{}</pre>', policy.document)
 
     def attached_to(self, policy: S3Policy) -> str:
-        return ", ".join(policies.holders_of(policy.name)) or "no user or group"
+        return ", ".join(groups_and_policies.holders_of(policy.name)) or "no user or group"
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
-        self.adopt(obj, policies.put_policy(obj.name, obj.document, author=author))
+        self.adopt(obj, groups_and_policies.put_policy(obj.name, obj.document, author=author))
         for warning in review(obj.document).warnings:
             messages.warning(request, warning)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        policies.delete_policy(obj.name, author=request.user.get_username())
+        groups_and_policies.delete_policy(obj.name, author=request.user.get_username())
         self.log_deleted(request, obj)
 
 
@@ -107,7 +107,7 @@ class S3GroupAdmin(_NamedAdmin):
 
     @admin.display(description="Members")
     def member_names(self, group: S3Group) -> str:
-        return ", ".join(policies.members_by_group().get(group.name, [])) or "–"
+        return ", ".join(groups_and_policies.members_by_group().get(group.name, [])) or "–"
 
     @admin.display(description="State", ordering="is_enabled")
     def status(self, group: S3Group) -> SafeString:
@@ -115,8 +115,11 @@ class S3GroupAdmin(_NamedAdmin):
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         fields = {name: form.cleaned_data[name] for name in form.changed_data if name != "name"}
-        self.adopt(obj, policies.put_group(obj.name, **fields, author=request.user.get_username()))
+        self.adopt(
+            obj,
+            groups_and_policies.put_group(obj.name, **fields, author=request.user.get_username()),
+        )
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        policies.delete_group(obj.name, author=request.user.get_username())
+        groups_and_policies.delete_group(obj.name, author=request.user.get_username())
         self.log_deleted(request, obj)

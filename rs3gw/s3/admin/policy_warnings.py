@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 
-from replication.log.bucket_writes import setting_scope
+from replication.log.writes.bucket_writes import setting_scope
 from replication.models import Register
 from rs3gw.common.web.admin import badge
 from rs3gw.s3 import bucket_settings

@@ -7,7 +7,7 @@ from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.s3.accounts.access_keys import find_key
 from rs3gw.s3.accounts.users import list_users
 from rs3gw.s3.admin.addresses import address
-from rs3gw.s3.core.names import KEY_BYTES_MAX
+from rs3gw.s3.core.name_checks import KEY_BYTES_MAX
 from rs3gw.storage import listing, selectors
 
 SCHEME = "s3://"

@@ -11,18 +11,18 @@ from django.views.decorators.http import require_POST, require_safe
 
 from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
-from replication.regions import conflicts
-from replication.regions.admin.openings import incoming
+from replication.regions.conflicts import resolving
+from replication.regions.openings.admin import incoming
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3 import quotas
+from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import crumbs_of
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.run import run_now
-from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.s3.lifecycle.version_groups import rules_of
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded
 from rs3gw.s3.setting_handlers.form_base import DocumentForm, RuleForm, SettingForm
@@ -60,12 +60,12 @@ def show(request: HttpRequest) -> HttpResponse:
         "bucket": bucket,
         "crumbs": crumbs_of(bucket, ""),
         "rows": rows,
-        "quotas": quotas.usage_of(bucket),
+        "quotas": quota_checks.usage_of(bucket),
         "is_public": is_open_to_all(bucket),
         "is_degraded": is_degraded(bucket),
         # These two are slow, so they are computed on request only.
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
-        "rollout": conflicts.get_rollout(bucket) if "rollout" in request.GET else None,
+        "rollout": resolving.get_rollout(bucket) if "rollout" in request.GET else None,
         "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
         "incoming": incoming(bucket=bucket.name),
     }

@@ -5,8 +5,8 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of

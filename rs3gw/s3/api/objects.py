@@ -15,14 +15,14 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import bodies as bodies_service
-from replication.log.placement import holder_ids
+from replication.log.body_holders import holder_ids
 from replication.models import CopyJob
-from replication.regions.api.jobs import CopyJobSerializer
+from replication.regions.copying.api import CopyJobSerializer
 from rs3gw.common import typed_values
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.common.units import parse_count
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, operation
-from rs3gw.s3 import quotas
+from rs3gw.s3 import quota_checks
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
@@ -210,7 +210,7 @@ class ContentView(APIView):
             raise S3Error("MissingContentLength", "Send the body with its Content-Length.")
         if length > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
             raise S3Error("EntityTooLarge", "The body exceeds the maximum size of one upload.")
-        quotas.check(bucket, key, length)
+        quota_checks.check(bucket, key, length)
         entry = admin_actions.store_object(
             bucket=bucket,
             key=key,

@@ -7,9 +7,9 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
-from rs3gw.s3.accounts import policies, users
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.s3.accounts import groups_and_policies, users
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyTextSerializer, PolicyWarningsField, names_field
 from rs3gw.s3.models import S3Group, S3Policy, S3User
@@ -53,7 +53,7 @@ class S3GroupSerializer(Serializer):
 
     @cached_property
     def _members(self) -> dict[str, list[str]]:
-        return policies.members_by_group()
+        return groups_and_policies.members_by_group()
 
     def get_members(self, group: S3Group) -> list[str]:
         return self._members.get(group.name, [])
@@ -77,17 +77,19 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
     @operation(body=PolicyTextSerializer, answer=S3PolicySerializer)
     def update(self, request: Request, data: Data, name: str) -> S3Policy:
         """Create or replace a policy."""
-        return policies.put_policy(name, data["policy"], author=author_of(request))
+        return groups_and_policies.put_policy(name, data["policy"], author=author_of(request))
 
     def perform_destroy(self, instance: S3Policy) -> None:
-        policies.delete_policy(instance.name, author=author_of(self.request))
+        groups_and_policies.delete_policy(instance.name, author=author_of(self.request))
 
     @operation(body=PolicyHolderSerializer, status=204)
     @action(detail=True, methods=["post"])
     def attach(self, request: Request, data: Data, name: str) -> Response:
         """Attach the policy to a user or group."""
         self.get_object()
-        policies.set_attached(name, *data.values(), is_attached=True, author=author_of(request))
+        groups_and_policies.set_attached(
+            name, *data.values(), is_attached=True, author=author_of(request)
+        )
         return Response(status=204)
 
     @operation(body=PolicyHolderSerializer, status=204)
@@ -95,7 +97,9 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
     def detach(self, request: Request, data: Data, name: str) -> Response:
         """Detach the policy from a user or group."""
         self.get_object()
-        policies.set_attached(name, *data.values(), is_attached=False, author=author_of(request))
+        groups_and_policies.set_attached(
+            name, *data.values(), is_attached=False, author=author_of(request)
+        )
         return Response(status=204)
 
 
@@ -111,17 +115,17 @@ class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3G
     @operation(body=ChangeS3GroupSerializer, answer=S3GroupSerializer)
     def update(self, request: Request, data: Data, name: str) -> S3Group:
         """Create or change a group."""
-        return policies.put_group(name, **data, author=author_of(request))
+        return groups_and_policies.put_group(name, **data, author=author_of(request))
 
     def perform_destroy(self, instance: S3Group) -> None:
-        policies.delete_group(instance.name, author=author_of(self.request))
+        groups_and_policies.delete_group(instance.name, author=author_of(self.request))
 
     @operation(body=GroupMemberSerializer, answer=S3GroupSerializer)
     @action(detail=True, methods=["post"])
     def add(self, request: Request, data: Data, name: str) -> Response:
         """Add a user to the group."""
         group, user = self.get_object(), users.get_user(data["user"])
-        policies.set_member(name, user, is_member=True, author=author_of(request))
+        groups_and_policies.set_member(name, user, is_member=True, author=author_of(request))
         return Response(S3GroupSerializer(group).data)
 
     @operation(body=GroupMemberSerializer, answer=S3GroupSerializer)
@@ -129,5 +133,5 @@ class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3G
     def remove(self, request: Request, data: Data, name: str) -> Response:
         """Remove a user from the group."""
         group, user = self.get_object(), users.get_user(data["user"])
-        policies.set_member(name, user, is_member=False, author=author_of(request))
+        groups_and_policies.set_member(name, user, is_member=False, author=author_of(request))
         return Response(S3GroupSerializer(group).data)

@@ -5,8 +5,8 @@ from typing import Any
 from rest_framework import serializers
 from rest_framework.request import Request
 
-from rs3gw.common.web.api_operations import Serializer
-from rs3gw.s3.core.names import KEY_BYTES_MAX
+from rs3gw.common.rest.api_operations import Serializer
+from rs3gw.s3.core.name_checks import KEY_BYTES_MAX
 from rs3gw.s3.core.signature_v4 import EXPIRES_SECONDS_MAX
 
 PAGE_MAX = 1000

@@ -4,11 +4,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3.accounts import sessions
 from rs3gw.s3.api.serializers import author_of
-from rs3gw.s3.sts.history import SessionList, list_sessions
+from rs3gw.s3.sts.issued_sessions import SessionList, list_sessions
 
 
 class FindSessionsSerializer(Serializer):

@@ -15,16 +15,16 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from cluster.core.config import ReplicationMode
-from replication.log import consistency
-from replication.log.core.consistency import DEGRADE_SECONDS_MAX, ReadMode
-from replication.regions import conflicts
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import Data, Serializer, operation
+from replication.log.core.consistency_levels import DEGRADE_SECONDS_MAX, ReadMode
+from replication.log.writes import bucket_consistency
+from replication.regions.conflicts import resolving
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.storage import history, selectors
+from rs3gw.storage import past_versions, selectors
 from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
-from rs3gw.storage.core.history import History
-from rs3gw.storage.core.resolution import ConflictResolution
+from rs3gw.storage.core.conflict_winner import ConflictResolution
+from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
 # Limits are read from JSON only: the default parsers without those of forms.
@@ -211,19 +211,19 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
 
 
 def _consistency_of(bucket: Bucket) -> Response:
-    setting = consistency.of(bucket)
+    setting = bucket_consistency.of(bucket)
     return Response(
         {
             "write": str(setting.write or ""),
             "read": str(setting.read),
             "degrade_after_seconds": setting.degrade_after_seconds,
-            "effective_write": str(consistency.write_mode(bucket)),
+            "effective_write": str(bucket_consistency.write_mode(bucket)),
         }
     )
 
 
 def _strategy_of(bucket: Bucket) -> Response:
-    fields = asdict(conflicts.get_strategy(bucket)) | {"rollout": conflicts.get_rollout(bucket)}
+    fields = asdict(resolving.get_strategy(bucket)) | {"rollout": resolving.get_rollout(bucket)}
     return Response(ResolutionSerializer(fields).data)
 
 
@@ -250,4 +250,4 @@ class BucketHistoryView(APIView):
 def _history_of(name: str) -> Data:
     bucket = selectors.get_bucket(name)
     setting = History.from_text(bucket.history)
-    return asdict(setting) | {"complete_since": history.complete_since(bucket)}
+    return asdict(setting) | {"complete_since": past_versions.complete_since(bucket)}

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from django.conf import settings
 from django.http import HttpResponse
 
-from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate
+from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.accounts import cache
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.settings import put_setting
-from rs3gw.s3.core import names, object_lock, xml
+from rs3gw.s3.buckets.setting_writes import put_setting
+from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
 from rs3gw.s3.core.policies.acl import to_json as acl_to_json
@@ -29,7 +29,7 @@ CLASSIC_REGION = "us-east-1"
 
 def create(request: S3Request) -> HttpResponse:
     name = request.target.bucket
-    names.check_bucket_name(name)
+    name_checks.check_bucket_name(name)
     location, tags = xml.parse_bucket(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
     if location not in ("", "EU", settings.RS3GW_REGION, CLASSIC_REGION):
         raise S3Error(
@@ -99,7 +99,9 @@ def _requested_settings(request: S3Request) -> dict[str, str]:
     """Return the settings that a request gives to its new bucket."""
     headers, owner = request.headers, request.caller.owner
     texts: dict[str, str] = {}
-    acl = acl_from_headers(headers, owner=owner, bucket_owner=owner, directory=cache.DIRECTORY)
+    acl = acl_from_headers(
+        headers, owner=owner, bucket_owner=owner, directory=cached_users.DIRECTORY
+    )
     if "x-amz-object-ownership" in headers:
         ownership = parse_ownership(headers["x-amz-object-ownership"])
         texts["ownership"] = ownership

@@ -12,7 +12,7 @@ from urllib.parse import quote
 from xml.etree.ElementTree import Element, ParseError, XMLParser
 from xml.sax.saxutils import escape
 
-from rs3gw.s3.core.conditions import DeleteConditions
+from rs3gw.s3.core.conditional_requests import DeleteConditions
 from rs3gw.s3.core.errors import FORBIDDEN, S3Error
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"

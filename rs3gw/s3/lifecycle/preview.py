@@ -5,13 +5,18 @@ from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
-from replication.log import multipart_uploads
 from replication.log.bodies import is_inline
+from replication.log.writes import multipart_uploads
 from replication.models import StorageClass
-from replication.regions.importing.imports import is_exact_import_open
+from replication.regions.importing.import_jobs import is_exact_import_open
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.core.rules import DeletionKind, LifecycleRule, decide_upload, moving_to
-from rs3gw.s3.lifecycle.versions import (
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
+    DeletionKind,
+    LifecycleRule,
+    decide_upload,
+    moving_to,
+)
+from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
     VersionGroup,
     classes_of,
@@ -20,7 +25,7 @@ from rs3gw.s3.lifecycle.versions import (
     rules_of,
     versions_for,
 )
-from rs3gw.storage import history
+from rs3gw.storage import past_versions
 from rs3gw.storage.models import Bucket
 
 VERSIONS_MAX = 25_000
@@ -106,7 +111,7 @@ class _DryRun:
 
     def _history_of(self, key: str) -> Collection[str]:
         if self._bucket.history and key != self._history_key:
-            self._history_key, self._in_history = key, history.needed_ids(self._bucket, key)
+            self._history_key, self._in_history = key, past_versions.needed_ids(self._bucket, key)
         return self._in_history
 
     def _count_transitions(self, group: VersionGroup, deleted: Collection[str]) -> bool:

@@ -19,16 +19,21 @@ from django.conf import settings
 
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
-from replication.log import consistency, multipart_uploads, object_writes
 from replication.log.errors import WriteRefused, WritesHeld
-from replication.regions.importing.imports import is_exact_import_open
+from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
+from replication.regions.importing.import_jobs import is_exact_import_open
 from rs3gw.common import clock, confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import capture
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.core.rules import Deletion, DeletionKind, LifecycleRule, decide_upload
-from rs3gw.s3.lifecycle.versions import PAGE_ROWS, history_rules, rules_of, versions_for
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
+    Deletion,
+    DeletionKind,
+    LifecycleRule,
+    decide_upload,
+)
+from rs3gw.s3.lifecycle.version_groups import PAGE_ROWS, history_rules, rules_of, versions_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
@@ -212,7 +217,7 @@ class Walk:
 
     def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion) -> None:
         is_current = deletion.kind == DeletionKind.EXPIRE_CURRENT
-        consistency.preflight(bucket)
+        bucket_consistency.preflight(bucket)
         try:
             object_writes.delete_object(
                 bucket=bucket,

@@ -6,16 +6,16 @@ from contextlib import contextmanager
 from dataclasses import replace
 from urllib.parse import quote
 
-from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
+from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.core import names, object_lock, xml
+from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import HEADER, begin
 from rs3gw.storage import blobs, selectors
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
@@ -44,9 +44,9 @@ def store_object(
     Raises:
         S3Error: The key cannot be used, or PreconditionFailed: it is taken.
         NoSuchBucket, WriteRefused, WriteIndeterminate: As in
-            `replication.log.object_writes.put_object`.
+            `replication.log.writes.object_writes.put_object`.
     """
-    names.check_key(key)
+    name_checks.check_key(key)
     sealing = begin({}, bucket)
     headers = ObjectHeaders(
         content_type=content_type or DEFAULT_CONTENT_TYPE,
@@ -54,7 +54,7 @@ def store_object(
         lock=default_lock(bucket),
         encryption=sealing.description,
     )
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     body = blobs.stage(chunks, key=sealing.data_key)
     with _audited(bucket, key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
@@ -114,7 +114,7 @@ def remove_object(
         if version_id is not None and current is not None:
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     with _audited(bucket, key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check
@@ -126,7 +126,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
     entry = get_version(bucket, key, version_id)
     if entry.is_delete_marker:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     headers = replace(entry.headers, lock=default_lock(bucket))
     with _audited(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
@@ -136,7 +136,7 @@ def set_tags(
     *, bucket: Bucket, key: str, version_id: str | None, tags: Mapping[str, str]
 ) -> dict[str, str]:
     checked = xml.check_new_tags(tags.items(), tags_max=OBJECT_TAGS_MAX)
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     before = {"tags": dict(get_version(bucket, key, version_id).headers.tags)}
     with _audited(bucket, key, before, {"tags": checked}):
         object_writes.set_attribute(

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.http import HttpResponse
 
-from replication.log import consistency, object_writes
-from rs3gw.s3 import authorization, encryption, quotas
+from replication.log.writes import bucket_consistency, object_writes
+from rs3gw.s3 import authorization, encryption, quota_checks
 from rs3gw.s3.body import receive
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
@@ -41,7 +41,7 @@ def extract(request: S3Request) -> HttpResponse:
         raise S3Error("NotImplemented", f"{IGNORE_ERRORS} is not supported: leave it out.")
     bucket = request.bucket
     headers = {name: text for name, text in request.headers.items() if name not in _ARCHIVE_HEADERS}
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
     key = secrets.token_bytes(encrypted_bodies.KEY_BYTES)
     archive = receive(request, key=key)
@@ -52,7 +52,7 @@ def extract(request: S3Request) -> HttpResponse:
             count, size_bytes = count + 1, size_bytes + member.size_bytes
         if not count:
             raise S3Error("InvalidRequest", "The archive contains no files.")
-        quotas.check(bucket, "", size_bytes, objects=count)
+        quota_checks.check(bucket, "", size_bytes, objects=count)
         for member in _members(request, archive, key):
             put = request.as_put(bucket, member.key, headers)
             _store(put, member, list(archive.checksums))

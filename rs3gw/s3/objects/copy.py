@@ -5,20 +5,21 @@ from urllib.parse import unquote_to_bytes
 
 from django.http import HttpResponse
 
-from replication.log import bodies, consistency, object_writes
-from rs3gw.s3 import authorization, encryption, log_lines, quotas
-from rs3gw.s3.core import log_names, names, xml
-from rs3gw.s3.core.conditions import check_read
+from replication.log import bodies
+from replication.log.writes import bucket_consistency, object_writes
+from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
+from rs3gw.s3.core import log_names, name_checks, xml
+from rs3gw.s3.core.conditional_requests import check_read
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.versions import describe_expiration
+from rs3gw.s3.lifecycle.version_groups import describe_expiration
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
 from rs3gw.s3.request import Access, S3Request, checked_version
 from rs3gw.s3.response import iso, xml_answer
-from rs3gw.storage import blobs, history, selectors
-from rs3gw.storage.core.names import PAST_MARK
+from rs3gw.storage import blobs, past_versions, selectors
+from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket
 
@@ -34,7 +35,7 @@ def _source_address(request: S3Request, *, plus: str) -> tuple[str, str, str | N
     bucket_name, _, key = text.partition("/")
     if not bucket_name or not key:
         raise S3Error("InvalidArgument", "Copy Source must mention the source bucket and key.")
-    names.check_key(key)
+    name_checks.check_key(key)
     return bucket_name, key, checked_version(version or None)
 
 
@@ -44,7 +45,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     bucket_name, key, version_id = _source_address(request, plus=" ")
     snapshot = history_reads.resolve(bucket_name) if PAST_MARK in bucket_name else None
     bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
-    is_logged = log_lines.is_logged(bucket)
+    is_logged = access_log_lines.is_logged(bucket)
     if is_logged:
         _log_source(request, bucket, key, version_id)
     if snapshot:
@@ -60,7 +61,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
         _log_source(request, bucket, key, version_id, current.size_bytes)
     authorization.require_source(request, authorization.Target(bucket, key, version_id), current)
     if snapshot:
-        history.check_moment(*snapshot)
+        past_versions.check_moment(*snapshot)
     if version_id is not None and current is not None and current.is_delete_marker:
         raise S3Error(
             "InvalidRequest",
@@ -161,8 +162,8 @@ def copy_object(request: S3Request) -> HttpResponse:
     headers = _copied_headers(request, source, given)
     if source.bucket_id == bucket.pk and source.key == request.target.key:
         _check_self_copy(request, source, headers)
-    quotas.check(bucket, request.target.key, source.size_bytes)
-    consistency.preflight(bucket)
+    quota_checks.check(bucket, request.target.key, source.size_bytes)
+    bucket_consistency.preflight(bucket)
     entry = _store_copy(request, source, headers, sealing)
     request.stored_bytes = entry.size_bytes
     body = xml.document(

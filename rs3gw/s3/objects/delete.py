@@ -6,25 +6,25 @@ from functools import partial
 
 from django.http import HttpResponse
 
-from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
-from replication.log.object_writes import Delete
+from replication.log.writes import bucket_consistency, object_writes
+from replication.log.writes.object_writes import Delete
 from replication.regions.importing import read_through
 from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authorization, log_lines
+from rs3gw.s3 import access_log_lines, authorization
 from rs3gw.s3.body import read_document
-from rs3gw.s3.core import log_names, names, object_lock, xml
-from rs3gw.s3.core.conditions import (
+from rs3gw.s3.core import log_names, name_checks, object_lock, xml
+from rs3gw.s3.core.conditional_requests import (
     DELETE_CONDITIONS,
     UNCONDITIONAL,
     DeleteConditions,
     check_delete,
 )
 from rs3gw.s3.core.errors import S3Error, status_of
-from rs3gw.s3.objects.attributes import wants_bypass
+from rs3gw.s3.objects.tags_locks_and_acls import wants_bypass
 from rs3gw.s3.request import Access, S3Request, checked_version
 from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage.core.objects import Entry
@@ -65,7 +65,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     conditions = DeleteConditions(*map(request.headers.get, DELETE_CONDITIONS))
     is_conditional = conditions != UNCONDITIONAL
     check = partial(_check, request, version_id, conditions)
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     read_repair.prepare_delete(bucket, key)
     if version_id and request.settings.lock:
         # The version may be locked at the source of an import.
@@ -100,11 +100,11 @@ def delete_objects(request: S3Request) -> HttpResponse:
             "SlowDown", "This node is busy with other deletes. Nothing was deleted. Retry."
         )
     try:
-        consistency.preflight(request.bucket)
+        bucket_consistency.preflight(request.bucket)
         deletes = _delete_all(request, items)
     finally:
         _turns.release()
-    if log_lines.SETTING in request.settings.texts:
+    if access_log_lines.SETTING in request.settings.texts:
         request.accesses = [_access(request, delete) for delete in deletes]
     shown = [one for one in deletes if not is_quiet or isinstance(one.result, Rs3gwError)]
     return xml_answer(xml.document("DeleteResult", *map(_result_xml, shown)))
@@ -137,7 +137,7 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
     check = partial(_check, request, version_id, item.conditions)
     delete = Delete(key, version_id, check if is_conditional or version_id else None)
     try:
-        names.check_key(key)
+        name_checks.check_key(key)
         action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
         target = authorization.Target(bucket, key, version_id, etag=item.conditions.etag)
         authorization.require(request, action, target)
@@ -146,7 +146,7 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
             read_through.seek(bucket, key, is_stored=True, version_id=version_id)
-        if is_conditional and consistency.is_confirmed(bucket):
+        if is_conditional and bucket_consistency.is_confirmed(bucket):
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(
                 bucket=bucket, key=key, version_id=version_id, condition=check, is_exclusive=True

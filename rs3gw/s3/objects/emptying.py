@@ -4,10 +4,10 @@ from contextlib import suppress
 from datetime import datetime
 
 from replication.jobs.turns import Turn
-from replication.log import bucket_writes, multipart_uploads
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes, multipart_uploads
 from replication.models import CopyJob, CopyKind
-from rs3gw.s3.objects import jobs
+from rs3gw.s3.objects import bulk_jobs
 from rs3gw.storage import listing, usage
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchUpload
 from rs3gw.storage.models import Bucket
@@ -29,7 +29,7 @@ def start(
             f"{bucket.name} keeps its history. Delete the objects instead, or turn history off."
         )
     options = {"delete_bucket": str(bucket.incarnation)} if delete_bucket else {}
-    return jobs.start(CopyKind.EMPTY, bucket, prefix, options, author)
+    return bulk_jobs.start(CopyKind.EMPTY, bucket, prefix, options, author)
 
 
 def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
@@ -37,7 +37,7 @@ def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
     if not job.total_objects:
         job.total_objects, job.total_bytes = usage.count_below(bucket, job.key)
     versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
-    if not jobs.delete_all(turn, bucket, versions, permanently=bool(bucket.versioning)):
+    if not bulk_jobs.delete_all(turn, bucket, versions, permanently=bool(bucket.versioning)):
         return
     if not job.key:
         _abort_uploads(bucket, job.started_at)

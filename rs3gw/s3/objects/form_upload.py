@@ -11,11 +11,11 @@ from django.conf import settings
 from django.http import HttpResponse
 from django.utils.encoding import iri_to_uri
 
-from replication.log import consistency, object_writes
+from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
-from rs3gw.s3 import authentication, authorization, encryption, ignored_headers, quotas
+from rs3gw.s3 import authentication, authorization, encryption, ignored_headers, quota_checks
 from rs3gw.s3.body import receive_file
-from rs3gw.s3.core import known_headers, names, xml
+from rs3gw.s3.core import known_headers, name_checks, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core.form_data import boundary_of, read_form
 from rs3gw.s3.objects.core.form_policy import PostPolicy, parse_post_policy, with_filename
@@ -74,7 +74,7 @@ def post_object(request: S3Request) -> HttpResponse:
         policy = parse_post_policy(fields["policy"])
         policy.check(fields, bucket=bucket.name, now=clock.utcnow())
     write = _as_put(request, fields)
-    names.check_key(write.target.key)
+    name_checks.check_key(write.target.key)
     sent = {**request.headers, **write.headers}
     ignored = known_headers.check("PostObject", sent)
     authorization.check_put(write)
@@ -83,8 +83,8 @@ def post_object(request: S3Request) -> HttpResponse:
         encryption.check_transport(sent, request.environ)
     sealing = encryption.begin(write.headers, bucket)
     headers = new_headers(write, sealing)
-    quotas.check_request(request, write.target.key)
-    consistency.preflight(bucket)
+    quota_checks.check_request(request, write.target.key)
+    bucket_consistency.preflight(bucket)
     body = receive_file(write, _size_checked(form.file, policy), key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers

@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import parse_qsl, quote
 
 from rs3gw.common import clock
-from rs3gw.s3.buckets.permissions import new_object_acl
+from rs3gw.s3.buckets.policies_and_acls import new_object_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl_documents import ACL_HEADERS

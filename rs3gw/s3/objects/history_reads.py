@@ -10,8 +10,8 @@ from rs3gw.s3 import authorization
 from rs3gw.s3.authorization import Target
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import history, selectors
-from rs3gw.storage.core.names import split_past_name
+from rs3gw.storage import past_versions, selectors
+from rs3gw.storage.core.bucket_name_rules import split_past_name
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
@@ -56,16 +56,16 @@ def authorize(request: S3Request, operation: str) -> None:
             f"Send {operation} to {bucket.name}.",
         )
     authorization.check(request, _BUCKET_OPERATIONS.get(operation, operation))
-    history.check_moment(bucket, moment)
+    past_versions.check_moment(bucket, moment)
 
 
 def version_at(request: S3Request, target: Target, moment: datetime) -> str:
     """Return the id of the version that a key had at a time."""
     bucket, key = target.bucket, target.key
     read_repair.prepare_read(bucket, key, is_behind=request.is_behind)
-    entry = history.entry_at(bucket, key, moment)
+    entry = past_versions.entry_at(bucket, key, moment)
     if entry is None or target.version_id not in (None, entry.version_id):
         authorization.require(request, "s3:ListBucketVersions", Target(bucket, prefix=key))
-        history.check_moment(bucket, moment)
+        past_versions.check_moment(bucket, moment)
         raise NoSuchKey
     return entry.version_id

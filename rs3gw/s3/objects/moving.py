@@ -6,15 +6,16 @@ from dataclasses import replace
 from datetime import datetime
 
 from replication.jobs.turns import Turn
-from replication.log import bodies, bucket_owners, consistency, object_writes
+from replication.log import bodies, bucket_owners
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
 from replication.repair import read_repair
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
-from rs3gw.s3 import encryption, quotas
-from rs3gw.s3.core import names
-from rs3gw.s3.objects import admin_actions, jobs
+from rs3gw.s3 import encryption, quota_checks
+from rs3gw.s3.core import name_checks
+from rs3gw.s3.objects import admin_actions, bulk_jobs
 from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import Entry
@@ -32,13 +33,13 @@ def start_move(selection: Selection, target: Bucket, to_prefix: str, *, author: 
     check_move(selection, target, to_prefix)
     options = {"names": list(selection.names), "to_bucket": target.name, "to_prefix": to_prefix}
     options["to_owner"] = target.owner
-    return jobs.start(CopyKind.MOVE, selection.bucket, selection.prefix, options, author)
+    return bulk_jobs.start(CopyKind.MOVE, selection.bucket, selection.prefix, options, author)
 
 
 def start_delete(selection: Selection, *, author: str) -> CopyJob:
     """Start to delete the objects; a bucket with versioning keeps them as older versions."""
     options = {"names": list(selection.names)}
-    return jobs.start(CopyKind.DELETE, selection.bucket, selection.prefix, options, author)
+    return bulk_jobs.start(CopyKind.DELETE, selection.bucket, selection.prefix, options, author)
 
 
 def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
@@ -53,9 +54,9 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
         try:
             if entry.last_modified <= job.started_at:
                 move_object(bucket, entry, target, key, started_at=job.started_at)
-                jobs.note(job, entry)
+                bulk_jobs.note(job, entry)
         except Rs3gwError as error:
-            jobs.note(job, entry, error)
+            bulk_jobs.note(job, entry, error)
         job.cursor_key = entry.key
         if not turn.should_continue():
             return
@@ -63,7 +64,7 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
 
 
 def delete_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
-    if jobs.delete_all(turn, bucket, _remaining(turn.job, bucket)):
+    if bulk_jobs.delete_all(turn, bucket, _remaining(turn.job, bucket)):
         turn.finish(f"{turn.job.left:,} could not be deleted." if turn.job.left else "")
 
 
@@ -82,11 +83,11 @@ def move_object(
     bucket: Bucket, entry: Entry, target: Bucket, key: str, *, started_at: datetime
 ) -> None:
     """Copy an object to a free key, and delete it when the copy is confirmed."""
-    names.check_key(key)
-    consistency.preflight(target)
+    name_checks.check_key(key)
+    bucket_consistency.preflight(target)
     read_repair.prepare_read(target, key)
     if target.pk != bucket.pk:
-        quotas.check(target, key, entry.size_bytes)
+        quota_checks.check(target, key, entry.size_bytes)
 
     def check_free(current: Entry | None) -> None:
         if current is None:
@@ -113,5 +114,5 @@ def move_object(
     audit_trail.note(
         "object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"}
     )
-    if error := jobs.delete_unchanged(bucket, [entry])[0]:
+    if error := bulk_jobs.delete_unchanged(bucket, [entry])[0]:
         raise error

@@ -6,10 +6,11 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.log import bodies, consistency, multipart_uploads
+from replication.log import bodies
 from replication.log.errors import WritesHeld
+from replication.log.writes import bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
-from rs3gw.s3 import encryption, quotas
+from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
@@ -18,12 +19,12 @@ from rs3gw.s3.core.ranges import parse_part_range
 from rs3gw.s3.objects.copy import describe_source, source_entry
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers
-from rs3gw.s3.objects.listing import NUMBER_MAX, encoding_of, groups_xml, number, page_xml
+from rs3gw.s3.objects.list_operations import NUMBER_MAX, encoding_of, groups_xml, number, page_xml
 from rs3gw.s3.objects.put import WRITE_CONDITIONS, check_early, write_condition
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, iso, owner_xml, xml_answer
 from rs3gw.storage import blobs, uploads
-from rs3gw.storage.core import listing
+from rs3gw.storage.core import key_order
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
@@ -32,7 +33,7 @@ from rs3gw.storage.uploads import PART_NUMBER_MAX
 PAGE_MAX = 1000
 # Enough for 10,000 parts with the longest checksum.
 COMPLETE_BYTES_MAX = 8 * 2**20
-GROUP_END = chr(listing.CODE_POINT_MAX) * 4
+GROUP_END = chr(key_order.CODE_POINT_MAX) * 4
 
 
 def _upload_of(request: S3Request) -> MultipartUpload:
@@ -46,7 +47,7 @@ def create(request: S3Request) -> HttpResponse:
         raise WritesHeld(bucket.writes_held_for)
     algorithm, kind = part_checksums.requested(request.headers)
     sealing = encryption.begin(request.headers, bucket)
-    quotas.check_new_upload(bucket, request.target.key)
+    quota_checks.check_new_upload(bucket, request.target.key)
     # MinIO's clients send the condition of an upload only here, not with its completion.
     conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
     if condition := write_condition(conditions):
@@ -94,7 +95,9 @@ def _part_number(request: S3Request) -> int:
 def put_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
     upload = _upload_of(request)
-    quotas.check_part(request.bucket, upload, part_number, quotas.declared_bytes(request))
+    quota_checks.check_part(
+        request.bucket, upload, part_number, quota_checks.declared_bytes(request)
+    )
     algorithm = upload.checksum_algorithm
     part_checksums.check_declared(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
@@ -117,7 +120,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     start, length = 0, source.size_bytes
     if header is not None:
         start, length = parse_part_range(header, source.size_bytes)
-    quotas.check_part(request.bucket, upload, part_number, length)
+    quota_checks.check_part(request.bucket, upload, part_number, length)
     algorithms = [upload.checksum_algorithm] if upload.checksum_algorithm else []
     source_key = encryption.data_key(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER
@@ -170,7 +173,9 @@ def _complete(
 ) -> Mapping[str, Any]:
     def checksums(parts: tuple[PartInfo, ...]) -> tuple[Mapping[str, str], str]:
         part_checksums.check_size(request.headers, parts)
-        quotas.check_completion(request.bucket, upload, sum(part.size_bytes for part in parts))
+        quota_checks.check_completion(
+            request.bucket, upload, sum(part.size_bytes for part in parts)
+        )
         part_checksums.check_parts(upload.checksum_algorithm, parts, [p.checksums for p in named])
         return part_checksums.of_whole(
             upload.checksum_algorithm, upload.checksum_type, parts, request.headers
@@ -182,7 +187,7 @@ def _complete(
         request.headers,
         is_needed=bool(upload.checksum_algorithm),
     )
-    consistency.preflight(upload.bucket)
+    bucket_consistency.preflight(upload.bucket)
     entry = multipart_uploads.complete_upload(
         upload=upload,
         completion=multipart_uploads.Completion(
@@ -213,7 +218,7 @@ def _completed_xml(request: S3Request, result: Mapping[str, Any]) -> bytes:
 
 def abort(request: S3Request) -> HttpResponse:
     multipart_uploads.abort_upload(upload=_upload_of(request))
-    quotas.forget_bucket(request.bucket)
+    quota_checks.forget_bucket(request.bucket)
     return Answer(status=204)
 
 
@@ -266,7 +271,7 @@ def list_uploads(request: S3Request) -> HttpResponse:
     limit = number(request, "max-uploads", PAGE_MAX, PAGE_MAX)
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     key_marker = query.get("key-marker", "")
-    page: listing.Page[MultipartUpload] = listing.Page(keys_max=limit)
+    page: key_order.Page[MultipartUpload] = key_order.Page(keys_max=limit)
     id_marker = query.get("upload-id-marker", "") if key_marker else ""
     _fill(bucket, page, prefix, delimiter, key_marker, id_marker)
     last = page.entries[-1] if page.entries else None
@@ -291,20 +296,20 @@ def list_uploads(request: S3Request) -> HttpResponse:
 
 def _fill(
     bucket: Bucket,
-    page: listing.Page[MultipartUpload],
+    page: key_order.Page[MultipartUpload],
     prefix: str,
     delimiter: str,
     key_marker: str,
     id_marker: str,
 ) -> None:
     """Fill a page with uploads and common prefixes, after a marker."""
-    seen_group = listing.common_prefix(key_marker, prefix, delimiter) if key_marker else None
+    seen_group = key_order.common_prefix(key_marker, prefix, delimiter) if key_marker else None
     while page.keys_max > 0:
         batch = multipart_uploads.gather_uploads(
             bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=PAGE_MAX
         )
         for upload in batch[:PAGE_MAX]:
-            group = listing.common_prefix(upload.key, prefix, delimiter)
+            group = key_order.common_prefix(upload.key, prefix, delimiter)
             if group is None:
                 if not page.add_entry(upload.key, upload):
                     return

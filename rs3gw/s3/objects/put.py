@@ -4,13 +4,13 @@ from collections.abc import Callable, Mapping
 
 from django.http import HttpResponse
 
-from replication.log import consistency, object_writes
+from replication.log.writes import bucket_consistency, object_writes
 from replication.regions.importing import read_through
 from replication.repair import read_repair
-from rs3gw.s3 import encryption, quotas
+from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.body import receive
-from rs3gw.s3.core.conditions import check_write
-from rs3gw.s3.lifecycle.versions import describe_expiration
+from rs3gw.s3.core.conditional_requests import check_write
+from rs3gw.s3.lifecycle.version_groups import describe_expiration
 from rs3gw.s3.objects import archive_upload
 from rs3gw.s3.objects.headers import (
     EXTRACT,
@@ -50,13 +50,13 @@ def put_object(request: S3Request) -> HttpResponse:
     if EXTRACT in request.headers and is_on(request.headers, EXTRACT):
         return archive_upload.extract(request)
     bucket = request.bucket
-    quotas.check_request(request)
+    quota_checks.check_request(request)
     config, sealing = request.settings, encryption.PLAIN
     if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
         sealing = encryption.begin(request.headers, bucket)
     headers = new_headers(request, sealing)
     condition = write_condition(request.headers)
-    consistency.preflight(bucket)
+    bucket_consistency.preflight(bucket)
     if condition is not None:
         check_early(request, condition)
     body = receive(request, key=sealing.data_key)

@@ -7,22 +7,22 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.log import bodies
-from replication.regions import replication_status
 from replication.regions.importing import read_through
 from replication.regions.serving import remote_reads
+from replication.regions.sync_status import version_status
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
-from rs3gw.s3.core.conditions import READ_CONDITIONS, check_read, is_range_wanted
+from rs3gw.s3.core.conditional_requests import READ_CONDITIONS, check_read, is_range_wanted
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
-from rs3gw.s3.lifecycle.versions import describe_expiration, with_storage_classes
+from rs3gw.s3.lifecycle.version_groups import describe_expiration, with_storage_classes
 from rs3gw.s3.objects.headers import (
     apply_overrides,
     describe,
     describe_checksums,
     describe_found_version,
 )
-from rs3gw.s3.objects.listing import whole_number
+from rs3gw.s3.objects.list_operations import whole_number
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, Described, add_headers, http_date, xml_answer
 from rs3gw.storage.core.objects import Entry, PartInfo
@@ -89,7 +89,7 @@ def _described(request: S3Request, entry: Entry) -> dict[str, str]:
     else:
         describe(found, entry)
     describe_found_version(found, bucket, entry.version_id)
-    if arrival := replication_status.of_version(bucket.name, entry):
+    if arrival := version_status.of_version(bucket.name, entry):
         found["x-amz-replication-status"] = arrival.status.value
         for region, status in arrival.regions.items():
             found[f"x-rs3gw-replication-{region}"] = status.value

@@ -11,9 +11,9 @@ from replication.jobs.turns import Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.objects import admin_actions, jobs
+from rs3gw.s3.objects import admin_actions, bulk_jobs
 from rs3gw.s3.objects.selection import Selection
-from rs3gw.storage import history
+from rs3gw.storage import past_versions
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -40,13 +40,13 @@ def start(
     bucket, moment = selection.bucket, since or selection.as_of
     if moment is None or (since and selection.as_of):
         raise ControlError("Give either since or as_of.")
-    history.check_moment(bucket, moment)
+    past_versions.check_moment(bucket, moment)
     if delete_newer and (since or bucket.versioning != "Enabled"):
         raise ControlError("To delete newer objects, give as_of and turn versioning on.")
     options: dict[str, Any] = {"since" if since else "as_of": moment.isoformat()}
     if selection.names or delete_newer:
         options |= {"names": list(selection.names), "delete_newer": delete_newer}
-    return jobs.start(CopyKind.RESTORE, bucket, selection.prefix, options, author)
+    return bulk_jobs.start(CopyKind.RESTORE, bucket, selection.prefix, options, author)
 
 
 def count(selection: Selection, since: datetime | None = None) -> dict[str, int]:
@@ -76,8 +76,8 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
             if then is not None and not is_same(then, now):
                 _restore(job, bucket, then)
             is_newer = deletes and then is None and not now.is_delete_marker
-            if is_newer and (error := jobs.delete_unchanged(bucket, [now])[0]):
-                jobs.note(job, now, error)
+            if is_newer and (error := bulk_jobs.delete_unchanged(bucket, [now])[0]):
+                bulk_jobs.note(job, now, error)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.should_continue():
@@ -91,7 +91,7 @@ def _now_and_then(
     """Return the current one of a key's versions, and the object that it should be, if any."""
     now = next((entry for entry in entries if entry.is_latest), entries[0])
     if selection.as_of and entries[0].last_modified > selection.as_of:
-        return now, history.entry_at(selection.bucket, now.key, selection.as_of)
+        return now, past_versions.entry_at(selection.bucket, now.key, selection.as_of)
     if since and now.is_delete_marker and now.last_modified >= since:
         return now, next((entry for entry in entries if not entry.is_delete_marker), None)
     return now, None if now.is_delete_marker else now
@@ -111,7 +111,7 @@ def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
         with suppress(WriteIndeterminate):
             admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
     except Rs3gwError as error:
-        jobs.note(job, entry, error)
+        bulk_jobs.note(job, entry, error)
     else:
         job.sent_objects += 1
         job.sent_bytes += entry.size_bytes

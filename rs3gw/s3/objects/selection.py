@@ -14,7 +14,7 @@ from replication.log import bodies
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects.admin_actions import attachment
-from rs3gw.storage import history, listing, selectors, usage
+from rs3gw.storage import listing, past_versions, selectors, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -50,7 +50,7 @@ class Selection:
 
     def _find(self, key: str) -> Entry | None:
         if self.as_of:
-            return history.entry_at(self.bucket, key, self.as_of)
+            return past_versions.entry_at(self.bucket, key, self.as_of)
         return selectors.find_entry(self.bucket, key)
 
     def versions(self, after: str = "") -> Iterator[Entry]:

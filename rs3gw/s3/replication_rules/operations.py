@@ -10,27 +10,27 @@ from collections.abc import Mapping, Sequence
 from django.http import HttpResponse
 
 from replication.core.rules import Left, Rule, by_rank
-from replication.log import selectors
+from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import rule_writes
 from replication.regions.grants import endpoint_buckets
-from replication.regions.insight.rule_draft import HERE, S3Call
-from replication.regions.tracing import without_versions
+from replication.regions.rules import rule_writes
+from replication.regions.rules.rule_draft import HERE, S3Call
+from replication.regions.tracing.key_trace import without_versions
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.settings import delete_setting, put_setting
+from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.replication_rules import permissions
+from rs3gw.s3.replication_rules import destination_rights
 from rs3gw.s3.replication_rules.core.command_line import options_missing_in_s3, put_command
 from rs3gw.s3.replication_rules.core.conversion import documents_of
-from rs3gw.s3.replication_rules.core.documents import (
+from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentRule,
     from_json,
     parse_replication,
     replication_xml,
     to_json,
 )
-from rs3gw.s3.replication_rules.core.plan import Plan, plan_put
+from rs3gw.s3.replication_rules.core.rule_changes import Plan, plan_put
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage import selectors as storage
@@ -91,14 +91,14 @@ def put_replication(request: S3Request) -> HttpResponse:
         documents,
         rules=rules,
         stored=_stored_documents(bucket)[1],
-        destinations=permissions.destinations_of(request),
+        destinations=destination_rights.destinations_of(request),
         taken=_names_of_other_rules(bucket, rules),
     )
     regions = ReplicationRegion.objects.in_bulk(field_name="name")
     # All checks come first, so that a refused document changes no rule.
-    permissions.check_caller(request, plan.sending)
+    destination_rights.check_caller(request, plan.sending)
     _check_rules(plan, regions)
-    consent = permissions.ask_destinations(request, plan.sending)
+    consent = destination_rights.ask_destinations(request, plan.sending)
     unchecked = sorted({*consent.unasked, *_check_versioning(plan)})
     for rule in plan.saves:
         rule_writes.ask_region(rule, regions[rule.region])

@@ -1,8 +1,8 @@
 """The access control list of a bucket."""
 
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.accounts import cache
-from rs3gw.s3.buckets import permissions
+from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.policies.acl import acl_xml
 from rs3gw.s3.core.policies.acl_documents import Directory, parse_acl
 from rs3gw.s3.setting_handlers.form_base import DocumentForm
@@ -17,12 +17,12 @@ class Handler(S3SettingHandler):
     form = DocumentForm
     is_exported = False
     why_permanent = "A bucket always has an access control list. Remove its grants instead."
-    get = staticmethod(permissions.get_bucket_acl)
-    put = staticmethod(permissions.put_bucket_acl)
+    get = staticmethod(policies_and_acls.get_bucket_acl)
+    put = staticmethod(policies_and_acls.put_bucket_acl)
 
     def parse(self, body: bytes) -> bytes:
         # A configuration file may name accounts that it has yet to create; `put` checks them.
-        directory = Directory(known=lambda _: True, resolve=cache.DIRECTORY.resolve)
+        directory = Directory(known=lambda _: True, resolve=cached_users.DIRECTORY.resolve)
         return acl_xml(parse_acl(body, directory), str)
 
     def read(self, bucket: Bucket) -> str:

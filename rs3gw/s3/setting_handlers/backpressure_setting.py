@@ -5,8 +5,8 @@ from typing import Any
 
 from django import forms
 
-from replication.log import backlog, bucket_writes
 from replication.log.core.backpressure import limits_from_json
+from replication.log.writes import bucket_writes, member_backlog
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import CountField, DurationField
 from rs3gw.s3 import bucket_settings
@@ -44,7 +44,7 @@ class Handler(JsonSettingHandler):
     is_reset_if_omitted = True
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        limits_from_json(values, backlog.default_limits())
+        limits_from_json(values, member_backlog.default_limits())
         return dict(values)
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:

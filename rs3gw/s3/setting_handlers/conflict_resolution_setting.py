@@ -6,7 +6,7 @@ from typing import Any
 
 from django import forms
 
-from replication.regions import conflicts
+from replication.regions.conflicts import resolving
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.setting_handlers.form_base import (
     JsonForm,
@@ -15,7 +15,7 @@ from rs3gw.s3.setting_handlers.form_base import (
 )
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
-from rs3gw.storage.core.resolution import ConflictResolution
+from rs3gw.storage.core.conflict_winner import ConflictResolution
 from rs3gw.storage.models import Bucket
 
 STRATEGIES = {
@@ -51,7 +51,7 @@ class ConflictForm(JsonForm):
     def to_document(self, values: Values) -> bytes:
         if self.has_changed():
             try:
-                conflicts.check_strategy(**_arguments(values))
+                resolving.check_strategy(**_arguments(values))
             except Rs3gwError as error:
                 raise forms.ValidationError({"resolver": error.message}) from None
         return super().to_document(values)
@@ -66,10 +66,10 @@ class Handler(JsonSettingHandler):
     is_reset_if_omitted = True
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        return dict(json.loads(conflicts.check_strategy(**_arguments(values)).to_text() or "{}"))
+        return dict(json.loads(resolving.check_strategy(**_arguments(values)).to_text() or "{}"))
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
-        conflicts.save_strategy(bucket=bucket, **_arguments(values), author=author)
+        resolving.save_strategy(bucket=bucket, **_arguments(values), author=author)
 
     def save_form(self, form: SettingForm, author: str) -> None:
         # Saving an unchanged form would replace the version of a function with this node's.
@@ -78,7 +78,7 @@ class Handler(JsonSettingHandler):
 
     def summary(self, bucket: Bucket) -> list[str]:
         try:
-            strategy = conflicts.get_strategy(bucket)
+            strategy = resolving.get_strategy(bucket)
         except Rs3gwError as error:
             return [f"This node cannot read the strategy. {error.message}"]
         lines = [f"If two sites change the same object: {STRATEGIES[str(strategy.kind)]}."]

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from replication.regions import delete_guard, held_deletes
-from replication.regions.core.delete_guard import limits_from_json
+from replication.regions.delete_guard import delete_counts, held_deletes
+from replication.regions.delete_guard.core import limits_from_json
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
 from rs3gw.s3.setting_handlers.form_base import JsonForm, Values
@@ -33,7 +33,7 @@ class Handler(JsonSettingHandler):
     is_reset_if_omitted = True
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        limits_from_json(values, delete_guard.default_limits())
+        limits_from_json(values, delete_counts.default_limits())
         return dict(values)
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
@@ -43,7 +43,7 @@ class Handler(JsonSettingHandler):
             held_deletes.put_delete_guard(bucket, values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
-        limits = delete_guard.limits_of(bucket)
+        limits = delete_counts.limits_of(bucket)
         if not limits.count:
             return ["Off: deletes from other regions never wait for approval."]
         return [

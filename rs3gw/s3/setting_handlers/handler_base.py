@@ -14,13 +14,13 @@ from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.core.setting_table import BucketSetting, S3Api
-from replication.log import bucket_writes
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from rs3gw.common import typed_fields
 from rs3gw.common.json_text import read_json
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.settings import delete_setting, put_setting
+from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core import known_elements
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import ANONYMOUS, S3Request

@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from replication.log import bucket_history
+from replication.log.writes import history_period
 from rs3gw.s3.setting_handlers.form_base import (
     JsonForm,
     Values,
@@ -13,9 +13,9 @@ from rs3gw.s3.setting_handlers.form_base import (
     flag_field,
 )
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
-from rs3gw.storage.core.history import History
-from rs3gw.storage.history import complete_since
+from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.past_versions import complete_since
 
 
 class HistoryForm(JsonForm):
@@ -35,7 +35,7 @@ class Handler(JsonSettingHandler):
     defaults = {"days": 0, "delete_older": False}
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        bucket_history.check(**values)
+        history_period.check(**values)
         return super().parse(values)
 
     def values(self, bucket: Bucket) -> Values:
@@ -43,7 +43,7 @@ class Handler(JsonSettingHandler):
         return {name: stored[name] for name in self.defaults if stored.get(name)}
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
-        bucket_history.save(bucket, **values, author=author)
+        history_period.save(bucket, **values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
         return _history(bucket) if bucket.history else []

@@ -10,12 +10,12 @@ from django import forms
 
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.form_fields import CountField
-from rs3gw.s3.lifecycle.core import rules as lifecycle
-from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, named_classes, parse_lifecycle
-from rs3gw.s3.lifecycle.core.rules import LifecycleRule
+from rs3gw.s3.lifecycle.core import expiry_decisions
+from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
+from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, named_classes, parse_lifecycle
 from rs3gw.s3.lifecycle.operations import MINIMUM_HEADER, get_lifecycle, put_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.versions import has_endpoint, known_classes, rules_of
+from rs3gw.s3.lifecycle.version_groups import has_endpoint, known_classes, rules_of
 from rs3gw.s3.setting_handlers.form_base import (
     RuleForm,
     Values,
@@ -52,7 +52,7 @@ class LifecycleForm(RuleForm):
         ]
         names = (f"rule-{number + 1}" for number in range(len(rules) + 1))
         free = next(name for name in names if all(rule.rule_id != name for rule in rules))
-        rule = self.rule = self.select_rule(rules, lifecycle.LifecycleRule(rule_id=free))
+        rule = self.rule = self.select_rule(rules, expiry_decisions.LifecycleRule(rule_id=free))
         older = rule.noncurrent_expiration
         return {
             **self._transition_values(),
@@ -84,11 +84,11 @@ class LifecycleForm(RuleForm):
         if "start" in self.changed_data:
             chosen = replace(chosen, prefix=values["start"], is_and=chosen.has_tags_or_sizes())
         if "days" in self.changed_data:
-            expiration = values["days"] and lifecycle.Expiration(days=values["days"])
+            expiration = values["days"] and expiry_decisions.Expiration(days=values["days"])
         days, kept = values["older_days"], values["kept"] or None
         if kept and not days:
             raise forms.ValidationError("Enter after how many days older versions are deleted.")
-        older = days and lifecycle.NoncurrentExpiration(days=days, newer_versions=kept)
+        older = days and expiry_decisions.NoncurrentExpiration(days=days, newer_versions=kept)
         same = {name: values[name] for name in ("rule_id", "is_enabled", "abort_days")}
         rule = replace(
             self.rule, filter=chosen, expiration=expiration, noncurrent_expiration=older, **same
@@ -96,7 +96,7 @@ class LifecycleForm(RuleForm):
         if "move_to" in self.data and "move_to" in values:
             name = values["move_to"]
             current, noncurrent = (
-                () if age is None else (lifecycle.Transition(storage_class=name, days=age),)
+                () if age is None else (expiry_decisions.Transition(storage_class=name, days=age),)
                 for age in (values["move_days"], values["move_older_days"])
             )
             if bool(name) != bool(current or noncurrent):

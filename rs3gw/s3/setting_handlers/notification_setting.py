@@ -8,8 +8,8 @@ from django import forms
 from django.conf import settings
 
 from rs3gw.notifications import targets
-from rs3gw.notifications.core import rules as notifications
-from rs3gw.s3.notifications.core.documents import notification_xml, parse_notification
+from rs3gw.notifications.core import event_filters
+from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
 from rs3gw.s3.notifications.operations import get_notification, put_notification
 from rs3gw.s3.setting_handlers.form_base import RuleForm, Values, text_field
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
@@ -37,8 +37,8 @@ class NotificationForm(RuleForm):
     }
 
     def current_values(self) -> Values:
-        new = notifications.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
-        rule = self.rule = self.select_rule(notifications.rules_in(self.bucket.notification), new)
+        new = event_filters.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
+        rule = self.rule = self.select_rule(event_filters.rules_in(self.bucket.notification), new)
         self.targets = targets.of_account(self.bucket.owner)
         fields: Any = self.fields
         fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
@@ -79,5 +79,5 @@ class Handler(S3SettingHandler):
                 if rule.target in allowed
                 else f" Not sent: {bucket.owner} may not use this target."
             )
-            for rule in notifications.rules_in(bucket.notification)
+            for rule in event_filters.rules_in(bucket.notification)
         ]

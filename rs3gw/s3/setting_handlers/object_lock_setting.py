@@ -2,7 +2,7 @@
 
 from django import forms
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.core import object_lock

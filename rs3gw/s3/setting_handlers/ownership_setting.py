@@ -3,7 +3,7 @@
 from django import forms
 
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.buckets import permissions
+from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.policies import ownership
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
@@ -34,8 +34,8 @@ class Handler(S3SettingHandler):
     meaning = "This matters when other accounts write here."
     form = OwnershipForm
     is_exported = False
-    get = staticmethod(permissions.get_ownership)
-    put = staticmethod(permissions.put_ownership)
+    get = staticmethod(policies_and_acls.get_ownership)
+    put = staticmethod(policies_and_acls.put_ownership)
 
     def parse(self, body: bytes) -> bytes:
         return ownership.ownership_controls_xml(ownership.parse_ownership_controls(body))

@@ -7,11 +7,11 @@ from django import forms
 
 from rs3gw.common.json_text import read_json
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.buckets import permissions
+from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import review
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.s3.setting_handlers.form_base import (
     DocumentForm,
     Values,
@@ -36,8 +36,8 @@ class Handler(S3SettingHandler):
     meaning = "Who else may do what in this bucket."
     form = PolicyForm
     has_preview = True
-    get = staticmethod(permissions.get_policy)
-    put = staticmethod(permissions.put_policy)
+    get = staticmethod(policies_and_acls.get_policy)
+    put = staticmethod(policies_and_acls.put_policy)
 
     def parse(self, body: bytes) -> bytes:
         """A policy is stored byte for byte. Checking it needs the bucket's name, so `put` does."""

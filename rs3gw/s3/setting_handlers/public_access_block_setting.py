@@ -3,7 +3,7 @@
 from dataclasses import asdict
 
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.buckets import permissions
+from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.policies import ownership
 from rs3gw.s3.core.policies.acl import is_public_acl
 from rs3gw.s3.core.policies.model import is_public
@@ -34,8 +34,8 @@ class Handler(S3SettingHandler):
     meaning = "Tick all four to keep everything private. To make objects public, change the policy."
     form = PublicAccessForm
     is_exported = False
-    get = staticmethod(permissions.get_public_access_block)
-    put = staticmethod(permissions.put_public_access_block)
+    get = staticmethod(policies_and_acls.get_public_access_block)
+    put = staticmethod(policies_and_acls.put_public_access_block)
 
     def parse(self, body: bytes) -> bytes:
         return ownership.public_access_block_xml(ownership.parse_public_access_block(body))
@@ -45,7 +45,7 @@ class Handler(S3SettingHandler):
         state = "Private."
         if is_open_to_all(bucket):
             state = "Public: anybody has access."
-        elif permissions.heeds_public_acls(config):
+        elif policies_and_acls.heeds_public_acls(config):
             state += " Clients can make single objects public."
         blocks = [
             text for name, text in BLOCKS.items() if getattr(config.public_access_block, name)
@@ -58,4 +58,4 @@ def is_open_to_all(bucket: Bucket) -> bool:
     block = config.public_access_block
     if config.policy and is_public(config.policy) and not block.restrict_public_buckets:
         return True
-    return permissions.heeds_public_acls(config) and is_public_acl(config.acl_of(bucket))
+    return policies_and_acls.heeds_public_acls(config) and is_public_acl(config.acl_of(bucket))

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.common.units import format_bytes
 from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, counted
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab

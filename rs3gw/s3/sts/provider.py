@@ -18,7 +18,7 @@ from replication.regions import addresses
 from rs3gw.common import clock, process_state
 from rs3gw.common.trusting_session import trusting
 from rs3gw.s3.sts.core.claims import texts
-from rs3gw.s3.sts.core.protocol import StsError
+from rs3gw.s3.sts.core.query_protocol import StsError
 
 logger = logging.getLogger(__name__)
 # No HMAC: every application that has the client secret could sign such tokens.

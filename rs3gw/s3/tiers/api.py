@@ -8,15 +8,15 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.models import StorageClass
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
-from rs3gw.common.web.api_operations import (
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import (
     Data,
     ModelSerializer,
     Serializer,
     operation,
     serializer_of,
 )
-from rs3gw.common.web.api_paths import api_path
+from rs3gw.common.rest.api_paths import api_path
 from rs3gw.s3.tiers import classes
 
 CostSerializer = serializer_of(

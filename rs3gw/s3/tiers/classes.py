@@ -9,7 +9,7 @@ from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import QUICK_SECONDS
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions import destinations
 from rs3gw.common import cache, clock, confirmation, identity

@@ -16,22 +16,23 @@ from django.conf import settings
 
 from replication.jobs.controls import forget_ended, start_local
 from replication.jobs.turns import Turn
-from replication.log import bodies, moved_bodies, progress
+from replication.log import bodies, moved_bodies
 from replication.log.core.body_placement import Verdict
+from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
-from replication.regions.importing.imports import is_exact_import_open
-from replication.repair.healing import peers, transfers, walk
+from replication.regions.importing.import_jobs import is_exact_import_open
+from replication.repair.healing import body_checks, body_requests, transfers
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.core.rules import moving_to
+from rs3gw.s3.lifecycle.core.expiry_decisions import moving_to
 from rs3gw.s3.lifecycle.run import is_acting
-from rs3gw.s3.lifecycle.versions import classes_of, may_move, rules_of, versions_for
+from rs3gw.s3.lifecycle.version_groups import classes_of, may_move, rules_of, versions_for
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
 from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, body_upkeep, garbage_collector, selectors
-from rs3gw.storage.core.attributes import Mark
+from rs3gw.storage import blobs, body_upkeep, selectors, unused_bodies
+from rs3gw.storage.core.attribute_merging import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import StorageError
 
@@ -43,13 +44,13 @@ RESTORED = (
 
 def start() -> HealingJob | None:
     """Return the open job or a new one; None without storage classes."""
-    if not StorageClass.objects.exists() or not progress.is_active_member():
+    if not StorageClass.objects.exists() or not member_progress.is_active_member():
         return None
     jobs = HealingJob.objects.filter(kind=JobKind.TIERS)
     # These jobs are frequent, and would push all others out of the history.
     forget_ended(jobs, 2)
     return jobs.filter(state__in=OPEN_STATES).first() or start_local(
-        JobKind.TIERS, "lifecycle rules", fields=walk.totals(JobKind.TIERS)
+        JobKind.TIERS, "lifecycle rules", fields=body_checks.totals(JobKind.TIERS)
     )
 
 
@@ -72,7 +73,7 @@ class _Run:
         self.position: Any
         self.problems: dict[str, str]
         self.position, self.problems = json.loads(self.job.cursor or "[null, {}]")
-        self.paced = partial(peers.pace.paced, is_halted=turn.is_halted)
+        self.paced = partial(body_requests.pace.paced, is_halted=turn.is_halted)
         self.is_acting = is_acting()
         self.tiers: dict[str, StorageClass] = {}
         paused = ENDPOINTS.filter(is_enabled=False).values("name")
@@ -82,7 +83,7 @@ class _Run:
                 self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
             elif not any(one.get("is_original") for one in answers.by_node.values()):
                 self._report(tier, RESTORED)
-            elif progress.is_active_member():
+            elif member_progress.is_active_member():
                 self.tiers[tier.uid] = tier
         # The classes whose endpoint has failed in this phase: a full one must still take deletes.
         self.failed: set[str] = set()
@@ -161,7 +162,9 @@ class _Run:
                 and self.is_acting
                 and moved_versions.write(entry, Mark(mark.move + 1))
             ):
-                lacking = [one for one in entry.bodies() if walk.verdict_of(*one) == Verdict.FETCH]
+                lacking = [
+                    one for one in entry.bodies() if body_checks.verdict_of(*one) == Verdict.FETCH
+                ]
                 transfers.note_missing(lacking, is_urgent=False)
             self.set_position(position)
             if not self.turn.should_continue():
@@ -180,7 +183,7 @@ class _Run:
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
-            with garbage_collector.unless_held() as may_drop:
+            with unused_bodies.unless_held() as may_drop:
                 is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)

@@ -8,8 +8,9 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, parsing_request, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.log import bodies, moved_bodies, selectors
-from replication.log.placement import holder_ids
+from replication.log import bodies, moved_bodies
+from replication.log.body_holders import holder_ids
+from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
 from rs3gw.s3.tiers import moved_versions

@@ -8,16 +8,17 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.db.models import Exists, OuterRef
 
-from replication.log import engine, event_log
-from replication.log.doorbell import doorbell
+from replication.log import event_log
 from replication.log.entries import attribute_event
 from replication.log.moved_bodies import mark_of
+from replication.log.sending.worker_wakeup import doorbell
+from replication.log.writes import write_modes
 from replication.models import StorageClass
 from rs3gw.common import clock, hlc, identity
 from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy
-from rs3gw.storage import attributes, clock_shards, commit, rows
-from rs3gw.storage.core.attributes import TIER, Attribute, Mark
+from rs3gw.storage import clock_shards, commit, rows, version_attributes
+from rs3gw.storage.core.attribute_merging import TIER, Attribute, Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, VersionAttribute
 
@@ -70,7 +71,7 @@ def give_up(copy: Copy) -> None:
 
 def write(entry: Entry, mark: Mark) -> bool:
     """Record a move for all nodes, unless the version or the class has changed meanwhile."""
-    engine.require_open()
+    write_modes.require_open()
     bucket = Bucket.objects.get(pk=entry.bucket_id)
     shard = clock_shards.shard_of(bucket.name, entry.key)
     target = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
@@ -82,7 +83,7 @@ def write(entry: Entry, mark: Mark) -> bool:
             return False
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         attribute = Attribute(TIER, mark.to_json(), stamp)
-        attributes.write(attributes.VersionDot(entry.actor, entry.seq), attribute)
+        version_attributes.write(version_attributes.VersionDot(entry.actor, entry.seq), attribute)
         node, region = identity.load().node_id, settings.RS3GW_REGION
         event = attribute_event(entry, bucket, attribute, origin_node=node, origin_region=region)
         if bucket.notification and mark.uid:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
-from replication.log.placement import holder_ids
+from replication.log.body_holders import holder_ids
 from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
 from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity

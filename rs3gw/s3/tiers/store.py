@@ -11,9 +11,9 @@ from django.db import DatabaseError
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import RegionKind, ReplicationRegion, StorageClass
-from replication.regions.s3_endpoints import buckets
+from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.errors import is_unsupported, translated
-from replication.repair.healing.peers import Paced
+from replication.repair.healing.body_requests import Paced
 from rs3gw.common import clock
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.common.s3_client.multipart_upload import (
@@ -41,15 +41,17 @@ class Store:
         if region is None:
             raise EndpointFailed(f"The endpoint {tier.endpoint} is not connected. Connect it.")
         with self._request():
-            self._connection = buckets.connect(region, tier.bucket)
+            self._connection = endpoint_connection.connect(region, tier.bucket)
         self._client = self._connection.client
 
     def prepare(self) -> None:
         """Create the bucket if need be, and try to write, read, list and delete."""
         name, data = self.tier.bucket, secrets.token_bytes(64)
         with self._request():
-            if self._connection.creates_buckets and not buckets.exists(self._connection, name):
-                buckets.make(self._connection, name)
+            if self._connection.creates_buckets and not endpoint_connection.exists(
+                self._connection, name
+            ):
+                endpoint_connection.make(self._connection, name)
             try:
                 versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
             except ClientError as error:

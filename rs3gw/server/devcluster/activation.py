@@ -9,7 +9,7 @@ from rs3gw.common import installation
 from rs3gw.common.environment import env_file
 from rs3gw.common.private_file import write_durably
 from rs3gw.server.devcluster import demo_node
-from rs3gw.server.devcluster.calls import call
+from rs3gw.server.devcluster.node_requests import call
 from rs3gw.server.devcluster.state import Node, State, first_nodes
 
 # Left over from work with another store, these would override the script's variables.

@@ -17,9 +17,9 @@ import requests
 from rs3gw.common import clock, ids, installation
 from rs3gw.common.environment.cpu_cores import default_web_processes
 from rs3gw.common.private_file import write_durably
-from rs3gw.server.devcluster import certificates, postgres
-from rs3gw.server.devcluster.calls import authority, call
-from rs3gw.server.devcluster.plan import HOST, Options, environment, plan_nodes
+from rs3gw.server.devcluster import dev_authority, postgres
+from rs3gw.server.devcluster.node_layout import HOST, Options, environment, plan_nodes
+from rs3gw.server.devcluster.node_requests import authority, call
 from rs3gw.server.devcluster.state import (
     DevClusterError,
     Node,
@@ -50,7 +50,7 @@ def new_state(options: Options, directory: Path) -> State:
     ca_file = ""
     if options.is_tls:
         names = [(node["region"], node["node_id"]) for node in nodes]
-        ca_file = str(certificates.make(secrets_dir, names).ca)
+        ca_file = str(dev_authority.make(secrets_dir, names).ca)
     state: State = {
         "access_key": ids.new_access_key_id(),
         "secret_key": ids.new_secret_key(),

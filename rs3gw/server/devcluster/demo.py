@@ -11,7 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from rs3gw.common import clock
 from rs3gw.server.devcluster import activation, samples
-from rs3gw.server.devcluster.calls import call
+from rs3gw.server.devcluster.node_requests import call
 from rs3gw.server.devcluster.state import DevClusterError, State, save
 
 SETTINGS = {

@@ -6,7 +6,7 @@ from typing import Any
 import requests
 
 from rs3gw.common import clock, ids
-from rs3gw.server.devcluster.calls import call, s3_client
+from rs3gw.server.devcluster.node_requests import call, s3_client
 from rs3gw.server.devcluster.state import DevClusterError, Node, State, first_nodes
 
 # The names must differ from those in the manual, whose commands people run on the demo.

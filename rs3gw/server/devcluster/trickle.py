@@ -11,7 +11,7 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from rs3gw.common import clock
-from rs3gw.server.devcluster.calls import s3_client
+from rs3gw.server.devcluster.node_requests import s3_client
 from rs3gw.server.devcluster.samples import ORDERS, SENSORS
 from rs3gw.server.devcluster.state import State, first_nodes
 

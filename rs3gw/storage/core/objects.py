@@ -222,7 +222,7 @@ class Entry:
 
     @property
     def is_stand_in(self) -> bool:
-        """Whether it stands for another region's write; see `replication.log.stand_ins`."""
+        """Whether it stands for another region's write; see `receiving.stand_ins`."""
         return self.placing >= placing.STAND_IN
 
     def as_written(self) -> "Entry":

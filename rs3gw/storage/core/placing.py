@@ -5,7 +5,7 @@ is not a delete: the same version may come back. So each version has a number th
 decision, and the greater number wins. A copy that was never removed has `HERE`. Of two decisions at
 the same time, the one that keeps the copy wins.
 
-The number of a stand-in (`replication.log.stand_ins`) has `STAND_IN` added.
+The number of a stand-in (`replication.log.receiving.stand_ins`) has `STAND_IN` added.
 """
 
 HERE = 1

@@ -8,7 +8,7 @@ import random
 from collections.abc import Sequence
 
 from rs3gw.storage.core.conflict_preferences import Candidate
-from rs3gw.storage.core.resolution import Resolver
+from rs3gw.storage.core.conflict_winner import Resolver
 
 ROUNDS = 100
 VALUES_MAX = 5

@@ -10,7 +10,8 @@ from django.core.management import call_command
 
 from cluster.models import Node
 from cluster.services import joining
-from replication.log import bodies, bucket_writes, object_writes
+from replication.log import bodies
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, Register
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables

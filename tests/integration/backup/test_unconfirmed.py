@@ -13,8 +13,8 @@ from django.test import Client
 from django.urls import get_resolver, reverse
 
 from cluster.transport import PeerClient, PeerUnreachable
-from replication.log import object_writes
-from replication.regions.s3_endpoints.endpoint import Access, open_client
+from replication.log.writes import object_writes
+from replication.regions.s3_endpoints.endpoint_client import Access, open_client
 from rs3gw.alerts import webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.audit.models import AuditEntry

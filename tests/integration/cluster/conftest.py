@@ -7,8 +7,8 @@ import pytest
 from cluster import selectors, transport
 from cluster.core.node import NodeState
 from cluster.models import Node
+from cluster.services import heartbeat_and_gossip, joining, worker_memory
 from cluster.services import hooks as service_hooks
-from cluster.services import joining, ticks, worker_memory
 from rs3gw.common import identity, process_state
 from tests.integration.cluster.network import Network
 
@@ -76,14 +76,14 @@ class Ticker:
         self._rng = random.Random(7)
 
     def gossip(self):
-        ticks.gossip_tick(self.now, self._rng)
+        heartbeat_and_gossip.gossip_tick(self.now, self._rng)
         joining.wait_for_copy(10)
         leaving = worker_memory.worker_memory().leaving
         if leaving is not None:
             leaving.join(10)
 
     def heartbeat(self):
-        ticks.heartbeat_tick(self.now)
+        heartbeat_and_gossip.heartbeat_tick(self.now)
 
     def run(self, seconds):
         """Let time pass: gossip every second, heartbeats every five."""

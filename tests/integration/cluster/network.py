@@ -8,7 +8,7 @@ from cluster.core.gossip import answer, message_from_json
 from cluster.core.membership import Membership, Status, record_from_json
 from cluster.core.node import Lifecycle
 from cluster.core.paxos import Ballot, Vote
-from cluster.core.tokens import merge, token_from_json
+from cluster.core.token_states import merge, token_from_json
 from cluster.peer.serving import Caller
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from tests.unit.cluster.nodes import address_of, record

@@ -5,9 +5,9 @@ import secrets
 
 from django.test import Client
 
-from cluster.core.tokens import parse
+from cluster.core.token_states import parse
 from cluster.request_signing import PeerRequest, body_sha256, sign
-from cluster.services import handover, tokens
+from cluster.services import handover, join_tokens
 from rs3gw.common import clock
 
 PATH = "/_cluster/introduce"
@@ -19,7 +19,7 @@ class Newcomer:
     def __init__(self, token, node_id="new-1"):
         self.token_id, secret = parse(token)
         self.node_id = node_id
-        self.key = tokens.key_of(secret)
+        self.key = join_tokens.key_of(secret)
         self.private_key = handover.new_private_key()
 
     def request(self, **changes):

@@ -6,7 +6,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from cluster.core.removal import Removal, Removals
+from cluster.core.removed_nodes import Removal, Removals
 from cluster.models import LeaveRun, Node, NodeTransition
 from cluster.services import leaving, member_table, removal
 

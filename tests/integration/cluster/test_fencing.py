@@ -6,7 +6,7 @@ import pytest
 
 from cluster import selectors
 from cluster.core.node import Lifecycle, NodeState
-from cluster.core.removal import Removal
+from cluster.core.removed_nodes import Removal
 from cluster.models import Node, NodeTransition, RemovedNode
 from cluster.peer import views
 from cluster.services import joining, leaving, member_table, removal

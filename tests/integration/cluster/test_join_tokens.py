@@ -6,10 +6,10 @@ import pytest
 
 from cluster import conf, selectors
 from cluster.core.paxos import Ballot
-from cluster.core.tokens import TokenState, fingerprint_of
+from cluster.core.token_states import TokenState, fingerprint_of
 from cluster.models import JoinToken, Node
 from cluster.peer import join_requests
-from cluster.services import token_votes, tokens
+from cluster.services import join_tokens, token_votes
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock
 from rs3gw.common.errors import SealError
@@ -24,7 +24,7 @@ def make():
     """Return a function that makes a token and returns its text."""
 
     def create(**options):
-        return tokens.create(lifetime_seconds=DAY_SECONDS, author="ann", **options)[1]
+        return join_tokens.create(lifetime_seconds=DAY_SECONDS, author="ann", **options)[1]
 
     return create
 
@@ -40,9 +40,9 @@ def test_approved_node_receives_cluster_secret(seeded, make, settings):
     assert new.ask().json()["state"] == "waiting"
     row = JoinToken.objects.get()
     assert (row.node_id, row.address, row.created_by) == ("new-1", "new-1:9001", "ann on node-1")
-    assert tokens.waiting_count() == 1
+    assert join_tokens.waiting_count() == 1
 
-    tokens.approve(new.token_id, author="bob")
+    join_tokens.approve(new.token_id, author="bob")
     answer = new.ask()
 
     assert answer.json()["approved_by"] == "bob on node-1"
@@ -72,10 +72,10 @@ def test_token_secret_is_neither_stored_nor_gossiped(seeded, make):
     token = make()
     secret = token.rpartition(".")[2]
 
-    told = repr(list(JoinToken.objects.values())) + repr(tokens.produce())
+    told = repr(list(JoinToken.objects.values())) + repr(join_tokens.produce())
 
     assert secret not in told
-    assert tokens.key_of(secret) not in told
+    assert join_tokens.key_of(secret) not in told
 
 
 def test_token_admits_only_one_node(seeded, make):
@@ -121,8 +121,8 @@ def test_revocation_known_only_to_another_member_applies(seeded, make):
     (peer,) = seeded("node-2")
     new = Newcomer(make())
     new.ask()
-    tokens.approve(new.token_id, author="ann")
-    known = tokens.find(new.token_id)
+    join_tokens.approve(new.token_id, author="ann")
+    known = join_tokens.find(new.token_id)
     peer.tokens[new.token_id] = known.step(TokenState.REVOKED, by="eve on node-2", now_ms=1)
 
     answer = new.ask()
@@ -139,7 +139,7 @@ def test_rejected_node_receives_reason(seeded, make, act, said):
     new = Newcomer(make())
     new.ask()
 
-    getattr(tokens, act)(new.token_id, author="bob")
+    getattr(join_tokens, act)(new.token_id, author="bob")
 
     answer = new.ask()
     assert answer.status_code == 409
@@ -154,9 +154,9 @@ def test_expired_token_is_refused(seeded, make):
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(seconds=1))
 
     assert "expired at" in new.ask().json()["message"]
-    assert tokens.shown_state(JoinToken.objects.get()) == "expired"
+    assert join_tokens.shown_state(JoinToken.objects.get()) == "expired"
     with pytest.raises(ClusterConflict, match="Its state is expired"):
-        tokens.approve(new.token_id, author="ann")
+        join_tokens.approve(new.token_id, author="ann")
 
 
 def test_token_of_another_cluster_returns_401(seeded, make):
@@ -223,22 +223,22 @@ def test_join_request_to_non_member_returns_503(seeded, make):
 def test_tokens_replicate_by_gossip(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
-    told = tokens.produce()
+    told = join_tokens.produce()
     new.ask()
 
-    tokens.consume("node-2", told)
+    join_tokens.consume("node-2", told)
     assert _state(new) == TokenState.WAITING
 
     JoinToken.objects.all().delete()
-    tokens.consume("node-2", told)
+    join_tokens.consume("node-2", told)
     assert _state(new) == TokenState.OPEN
-    tokens.consume("node-2", [{"token_id": "no"}])
+    join_tokens.consume("node-2", [{"token_id": "no"}])
     assert JoinToken.objects.count() == 1
 
 
 def test_voter_keeps_accepted_value_and_rejects_older_ballot(seeded, make):
     seeded("node-2")
-    token = tokens.find(Newcomer(make()).token_id)
+    token = join_tokens.find(Newcomer(make()).token_id)
     one, two = fingerprint_of("a" * 64), fingerprint_of("b" * 64)
 
     def vote(number, value=""):
@@ -268,10 +268,10 @@ def test_old_tokens_are_deleted(seeded, make):
     seeded()
     make()
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(days=31))
-    old = [tokens.token_of(row) for row in JoinToken.objects.all()]
+    old = [join_tokens.token_of(row) for row in JoinToken.objects.all()]
 
-    tokens.forget_old()
-    tokens.absorb(old)
+    join_tokens.forget_old()
+    join_tokens.absorb(old)
 
     assert JoinToken.objects.count() == 0
 
@@ -279,10 +279,10 @@ def test_old_tokens_are_deleted(seeded, make):
 def test_token_lifetime_and_count_are_limited(seeded, monkeypatch):
     seeded()
     with pytest.raises(ClusterConflict, match="30 days"):
-        tokens.create(lifetime_seconds=1, author="ann")
-    monkeypatch.setattr(tokens, "TOKENS_MAX", 0)
+        join_tokens.create(lifetime_seconds=1, author="ann")
+    monkeypatch.setattr(join_tokens, "TOKENS_MAX", 0)
     with pytest.raises(ClusterConflict, match="join tokens already"):
-        tokens.create(lifetime_seconds=DAY_SECONDS, author="ann")
+        join_tokens.create(lifetime_seconds=DAY_SECONDS, author="ann")
 
 
 def test_used_token_cannot_be_revoked(seeded, make):
@@ -291,4 +291,4 @@ def test_used_token_cannot_be_revoked(seeded, make):
     new.ask()
 
     with pytest.raises(ClusterConflict, match="new-1 has already joined"):
-        tokens.revoke(new.token_id, author="ann")
+        join_tokens.revoke(new.token_id, author="ann")

@@ -8,13 +8,13 @@ from cluster import selectors
 from cluster.core.membership import Membership, Status
 from cluster.core.node import NodeState
 from cluster.services import joining
-from replication.log import bucket_writes, consistency
-from replication.log.doorbell import Doorbell
 from replication.log.errors import WriteRefused
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_consistency, bucket_writes
 from rs3gw.backup import confirming
 from rs3gw.common import confirmation
 from rs3gw.common.confirmation import CannotConfirm
-from rs3gw.console.health import why_not_ready
+from rs3gw.monitoring.health_checks import why_not_ready
 from rs3gw.server import unconfirmed_start
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import Bucket
@@ -87,7 +87,7 @@ def test_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucket,
     ticker.gossip()
     assert selectors.read().is_apart
     with pytest.raises(WriteRefused):
-        consistency.preflight(bucket)
+        bucket_consistency.preflight(bucket)
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     assert Bucket.objects.get().versioning == "Enabled"
 

@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from cluster import conf, selectors
-from cluster.core.secret_rotation import Use
+from cluster.core.signing_secrets import Use
 from cluster.models import ClusterSecret, Node
 from cluster.services import secret_rotation
 from rs3gw.common.environment import join_grant

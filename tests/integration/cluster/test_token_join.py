@@ -8,9 +8,9 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from cluster import conf, transport
-from cluster.core.tokens import BadToken
+from cluster.core.token_states import BadToken
 from cluster.models import Node
-from cluster.services import handover, joining, token_join, tokens
+from cluster.services import handover, join_tokens, joining, token_join
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from rs3gw.common.environment import env, join_grant
@@ -44,7 +44,7 @@ def lets_in(body, *, token=TOKEN, cluster_id=None, **more):
         "cluster_id": cluster_id or conf.cluster_id_of(SECRET, "us-east-1"),
         **more,
     }
-    key = tokens.key_of(token.rpartition(".")[2])
+    key = join_tokens.key_of(token.rpartition(".")[2])
     public_key = body["public_key"]
     sealed = handover.seal(json.dumps(given).encode(), public_key=public_key, token_key=key)
     answer = {"state": "used", "approved_by": "ann on node-2"}

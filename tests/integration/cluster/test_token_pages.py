@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 from rest_framework.test import APIClient
 
-from cluster.core.tokens import parse
+from cluster.core.token_states import parse
 from cluster.models import JoinToken
 from tests.integration.cluster.newcomer import Newcomer
 

@@ -7,15 +7,15 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 
 from cluster import selectors as cluster
-from replication.log import bucket_writes, object_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     Delivery,
     DeliveryState,
     Lane,
     ReplicationEventRecord,
 )
-from replication.regions import region_writes
+from replication.regions.connections import region_writes
 from rs3gw.common import clock, identity
 from rs3gw.people import services as people
 from rs3gw.storage import blobs, clock_shards

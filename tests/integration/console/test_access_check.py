@@ -11,7 +11,7 @@ from django.urls import reverse
 from rs3gw.remote import printing
 from rs3gw.s3 import access_check
 from rs3gw.s3.access_check import Attempt
-from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.s3.views import endpoint
 from tests.integration.s3.in_process import client_with
 
@@ -53,8 +53,10 @@ def is_allowed(call, **arguments):
 
 
 def test_decisions_equal_those_of_real_requests(root):
-    policies.put_policy("read", policy(statement("Allow", ["s3:Get*", "s3:ListAllMyBuckets"], "*")))
-    policies.put_group("readers", attached_policies=["read"], members=["shop"])
+    groups_and_policies.put_policy(
+        "read", policy(statement("Allow", ["s3:Get*", "s3:ListAllMyBuckets"], "*"))
+    )
+    groups_and_policies.put_group("readers", attached_policies=["read"], members=["shop"])
     guest = users.create_user(user_id="guest", account_id="other")
     users.put_user_policy(guest, "all", policy(statement("Allow", "s3:*Object")))
     callers = [({"user": name}, client_of(name)[1]) for name in ("root", "other", "shop", "guest")]

@@ -5,8 +5,9 @@ import html
 import pytest
 from django.urls import reverse
 
-from replication.log import bucket_writes, consistency, lanes
 from replication.log.errors import WriteIndeterminate, WriteRefused
+from replication.log.sending import lanes
+from replication.log.writes import bucket_consistency, bucket_writes
 from replication.models import (
     BucketReplicationConfig,
     DeliveryState,
@@ -15,7 +16,7 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3.accounts import users
 from rs3gw.s3.models import AccessKey
@@ -295,7 +296,7 @@ def test_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
     form = {"write": "sync", "read": "quorum", "degrade_after_seconds": 60}
     answer = console.post(url, form, follow=True)
     assert answer.status_code == 200
-    known = consistency.of(Bucket.objects.get(pk=bucket.pk))
+    known = bucket_consistency.of(Bucket.objects.get(pk=bucket.pk))
     assert (known.write, known.read, known.degrade_after_seconds) == ("sync", "quorum", 60)
     refused = console.post(url, {**form, "write": "quorum"})
     assert b"needs the write mode sync" in refused.content

@@ -11,9 +11,11 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from cluster import selectors as cluster_selectors
-from replication.log import backlog, throttling
+from replication.log.sending import throttling
+from replication.log.writes import member_backlog
 from replication.models import Lane
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 
@@ -115,7 +117,7 @@ def test_number_of_queries_does_not_grow_with_the_rows(
     # A slow machine would read these again in one of the two.
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
     monkeypatch.setattr(throttling.cached_limits, "seconds", 3600)
-    monkeypatch.setattr(backlog.cached, "seconds", 3600)
+    monkeypatch.setattr(member_backlog.cached, "seconds", 3600)
     url = reverse(name)
     park(make_events(1))
     queries_of(console, url)

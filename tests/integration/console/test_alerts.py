@@ -16,7 +16,7 @@ from django.test.utils import CaptureQueriesContext
 
 from cluster import selectors as cluster
 from rs3gw.alerts import measuring, selectors, services, tasks
-from rs3gw.alerts.core.messages import signature
+from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
 from rs3gw.common import clock
 from rs3gw.common.environment.mail_server import mail_server

@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from rs3gw.audit import services, tasks
-from rs3gw.audit.commands import logged
+from rs3gw.audit.command_recording import logged
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import services as people

@@ -14,16 +14,16 @@ from django.test.utils import CaptureQueriesContext
 from cluster import selectors as cluster
 from cluster import transport
 from cluster.errors import PeerUnreachable
-from replication.regions import pauses
 from replication.regions import tasks as region_tasks
-from replication.regions.failover import exchange
+from replication.regions.failover import report_exchange
 from replication.regions.failover.tasks import supervise_failover
+from replication.regions.pauses import region_pauses
 from rs3gw.alerts import measuring, selectors
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.common import clock, confirmation, process_state
 from rs3gw.common.background_tasks import declarations, message_threads, run_records, task_states
 from rs3gw.common.background_tasks.status_socket import Role, StatusSocket
-from rs3gw.console import task_list
+from rs3gw.monitoring import task_list
 from tests.probe.cluster import wait_until
 
 END_PAUSES = "rs3gw.console.tasks.end_pauses"
@@ -95,7 +95,7 @@ def test_recording_and_listing_runs_make_no_queries(worker):
 
 def test_failing_task_is_shown_without_secrets_until_it_succeeds(console, worker, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(pauses, "end_expired", fail)
+        patch.setattr(region_pauses, "end_expired", fail)
         for _ in range(3):
             assert status(END_PAUSES).state == "idle"
             with pytest.raises(RuntimeError):
@@ -189,8 +189,8 @@ def test_hang_of_the_alert_task_raises_an_alert(worker, advance):
 
 def test_failover_has_its_own_task(worker, monkeypatch):
     calls = []
-    monkeypatch.setattr(pauses, "end_expired", fail)
-    monkeypatch.setattr(exchange, "partners", lambda: calls.append(1) or [])
+    monkeypatch.setattr(region_pauses, "end_expired", fail)
+    monkeypatch.setattr(report_exchange, "partners", lambda: calls.append(1) or [])
     supervise_failover()
     assert calls
 

@@ -3,18 +3,18 @@
 import pytest
 from django.urls import reverse
 
-from replication.log import bandwidth
+from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, Lane
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
-from rs3gw.console import metrics
+from rs3gw.monitoring import prometheus_metrics
 
 NIGHT = {"days": ["fri", "mon"], "from": "22:00", "to": "06:00", "bytes_per_second": 0}
 
 
 @pytest.fixture
 def limit(region):
-    return bandwidth.save_limit(
+    return bandwidth_limits.save_limit(
         scope="region", name=region.name, bytes_per_second=2**20, schedule=[NIGHT], author="olga"
     )
 
@@ -74,7 +74,7 @@ def test_limits_are_read_set_and_lifted_by_rest(console, region):
 
 def test_metrics_report_transfer_wait_time(console, region):
     Lane.objects.create(destination_kind="region", destination=region.name, throttled_seconds=12.5)
-    page = metrics.page().decode()
+    page = prometheus_metrics.page().decode()
     labels = '{destination="eu-west-1",kind="region"}'
     assert f"rs3gw_replication_throttled_seconds_total{labels} 12.5" in page
     assert f"rs3gw_replication_link_bytes_per_second{labels} 0.0" in page

@@ -6,8 +6,8 @@ from urllib.parse import quote
 import pytest
 from django.urls import reverse
 
-from replication.log import bucket_writes, object_writes
-from replication.regions import rule_writes
+from replication.log.writes import bucket_writes, object_writes
+from replication.regions.rules import rule_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role

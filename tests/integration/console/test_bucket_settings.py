@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from replication.models import StorageClass
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import cache, clock
@@ -12,7 +12,7 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.storage.core.history import History
+from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
 

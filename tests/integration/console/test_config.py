@@ -6,9 +6,9 @@ import pytest
 import yaml
 from django.core.management import CommandError, base, call_command
 
-from replication.log import bandwidth, bucket_writes
+from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.models import BucketReplicationConfig, Register, ReplicationRegion
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.config.management.commands.config import Command
@@ -159,7 +159,7 @@ def test_apply_reverts_drift_and_prune_removes_extras(wanted, tmp_path, capsys):
     cold = ReplicationRegion.objects.get(name="cold")
     rule_writes.save_rule(name="logs-to-cold", bucket="logs", region=cold)
     rule_writes.pause_rule(BucketReplicationConfig.objects.get(name="photos-to-eu"), author="olga")
-    bandwidth.lift_limit(scope="bucket", name="logs", seconds=60)
+    bandwidth_limits.lift_limit(scope="bucket", name="logs", seconds=60)
 
     status, said = run(capsys, "plan", exported)
     assert status == 2

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from replication.regions import conflicts
+from replication.regions.conflicts import resolving
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, selectors, versions
 from rs3gw.storage.models import ConflictRecord, ConflictState, ObjectVersion
@@ -63,7 +63,7 @@ def test_conflict_is_resolved_by_rest(api, conflict, bucket):
 
 
 def test_conflicts_are_resolved_in_bulk_by_rest(api, conflict, bucket):
-    conflicts.save_strategy(bucket=bucket, kind="vector_clock_merge")
+    resolving.save_strategy(bucket=bucket, kind="vector_clock_merge")
     for key in "abc":
         conflict(key)
     body = {"bucket": "photos", "rule": "type image/*", "limit": 2}
@@ -150,7 +150,7 @@ def test_bucket_page_has_conflict_strategy(console, bucket):
     right = {"strategy": "first_write_wins"}
     assert console.post(path, right).status_code == 302
     bucket.refresh_from_db()
-    assert str(conflicts.get_strategy(bucket).kind) == "first_write_wins"
+    assert str(resolving.get_strategy(bucket).kind) == "first_write_wins"
 
 
 def test_viewer_cannot_resolve_conflicts(client, conflict, django_user_model):

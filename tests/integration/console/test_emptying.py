@@ -10,7 +10,7 @@ from replication.jobs import turns
 from replication.models import CopyJob
 from replication.regions import tasks
 from rs3gw.common import clock
-from rs3gw.s3.objects import jobs
+from rs3gw.s3.objects import bulk_jobs
 from rs3gw.storage import listing
 from tests.integration.s3.in_process import client_of_views
 
@@ -111,7 +111,7 @@ def test_admin_previews_deletions_and_starts_the_job(console, s3):
 
 def test_versions_beyond_one_page_are_counted_and_deleted(api, s3, monkeypatch):
     monkeypatch.setattr(listing, "PAGE_ROWS", 2)
-    monkeypatch.setattr(jobs, "BATCH", 1)
+    monkeypatch.setattr(bulk_jobs, "BATCH", 1)
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
     put(s3, *"aaaaabbbc")
     s3.delete_object(Bucket="photos", Key="c")

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from replication.log import operator_actions
-from replication.log.failures import failures
+from replication.log.sending import operator_actions
+from replication.log.status.failures import failures
 from replication.models import Delivery, DeliveryState, Lane, PeerLink
 
 GROUP = {"cause": "refused", "kind": "member", "destination": "node-2"}

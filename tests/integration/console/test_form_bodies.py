@@ -8,7 +8,7 @@ from django.test.client import BOUNDARY, MULTIPART_CONTENT, encode_multipart
 from drf_spectacular.generators import SchemaGenerator
 from rest_framework.serializers import Serializer, empty
 
-from rs3gw.common.web.api_values import form_values
+from rs3gw.common.rest.api_values import form_values
 
 ENCODINGS = {
     "application/x-www-form-urlencoded": urlencode,

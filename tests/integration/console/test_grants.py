@@ -4,10 +4,12 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import grant_rows, region_writes, rule_writes
+from replication.regions import grant_rows
+from replication.regions.connections import region_writes
 from replication.regions.grants import services
+from replication.regions.rules import rule_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.people import services as people

@@ -12,11 +12,12 @@ from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
 from replication.jobs import turns
-from replication.log import applier, entries
+from replication.log import entries
 from replication.log.core.envelope import Batch
+from replication.log.receiving import applier
 from replication.models import CopyJob
-from replication.regions import conflicts
-from replication.regions.core.rewriting import restoration, withdrawal
+from replication.regions.conflicts import resolving
+from replication.regions.transforms.core.event_rewriting import restoration, withdrawal
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
@@ -24,7 +25,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.s3.lifecycle.run import Position, Walk
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import selectors
-from rs3gw.storage.core.names import past_name
+from rs3gw.storage.core.bucket_name_rules import past_name
 from tests.integration.console.test_policies_and_groups import client_of, policy
 from tests.integration.console.test_restoring import restore
 from tests.integration.s3.in_process import client_of_views
@@ -235,7 +236,7 @@ def test_another_region_cannot_destroy_history(s3, view, region):
 
 def test_past_view_shows_conflict_winner(s3, region, wait):
     bucket = selectors.get_bucket("photos")
-    conflicts.save_strategy(bucket=bucket, kind="custom", resolver="region us-east-1", author="")
+    resolving.save_strategy(bucket=bucket, kind="custom", resolver="region us-east-1", author="")
     receive(from_europe("same", 1, version_id="m", is_delete_marker=True, context=VectorClock()))
     wait(2)
     view = past_name("photos", clock.utcnow())

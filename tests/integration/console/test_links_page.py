@@ -3,20 +3,20 @@
 import pytest
 from django.urls import reverse
 
-from replication.log import links
 from replication.log.core.circuit_breaker import Outcome
+from replication.log.sending import link_breakers
 from replication.models import Lane, LinkTraffic, PeerLink
-from rs3gw.console import metrics
+from rs3gw.monitoring import prometheus_metrics
 
-KEY = links.of_member("node-2", LinkTraffic.DATA)
+KEY = link_breakers.of_member("node-2", LinkTraffic.DATA)
 
 
 @pytest.fixture
 def refused(node):
     """A link whose destination does not know this node."""
     Lane.objects.create(destination_kind="member", destination="node-2")
-    links.ensure_rows()
-    links.record(KEY, Outcome.CONFIG_ERROR, "node-2 answered 401")
+    link_breakers.ensure_rows()
+    link_breakers.record(KEY, Outcome.CONFIG_ERROR, "node-2 answered 401")
     return PeerLink.objects.get(destination="node-2", traffic="data")
 
 
@@ -60,7 +60,7 @@ def test_links_are_listed_and_forced_by_rest(console, refused):
 
 def test_overview_and_metrics_report_blocked_link(console, refused):
     assert "Nothing is sent to node-2 until you act" in console.get("/admin/").content.decode()
-    page = metrics.page().decode()
+    page = prometheus_metrics.page().decode()
     assert 'rs3gw_breaker_state{destination="node-2",kind="member",traffic="data"} 2.0' in page
     assert "rs3gw_backlog_events 0.0" in page
 

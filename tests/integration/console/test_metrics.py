@@ -110,7 +110,7 @@ def test_node_without_its_database_is_alive_but_not_ready(client, node, monkeypa
         raise OperationalError("gone")
 
     with monkeypatch.context() as patch:
-        patch.setattr("rs3gw.console.health.connection.cursor", fail)
+        patch.setattr("rs3gw.monitoring.health_checks.connection.cursor", fail)
         assert client.get("/healthz/live").status_code == 200
         answer = client.get("/healthz/ready")
 

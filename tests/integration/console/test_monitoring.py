@@ -11,7 +11,7 @@ from tests.monitoring import ROOT, alerts, dashboard_expressions, metrics_in
 def test_alerts_and_dashboards_use_only_exported_metrics(node, settings):
     # What the web process counts is there once it has loaded what counts.
     for name in (
-        "rs3gw.s3.metrics",
+        "rs3gw.s3.request_counters",
         "replication.repair.read_repair",
         "replication.log.peer_views",
     ):

@@ -6,15 +6,15 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.urls import reverse
 
-from replication.log import bandwidth, bucket_writes
-from replication.log.lanes import ensure_lanes
-from replication.regions import rule_writes
+from replication.log.sending.lanes import ensure_lanes
+from replication.log.writes import bandwidth_limits, bucket_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common.environment import env
 from rs3gw.console.effective_settings import read_manual, without_secrets
 
 
 def test_settings_page_hides_secrets(console, bucket):
-    bandwidth.save_limit(scope="node", bytes_per_second=2**20)
+    bandwidth_limits.save_limit(scope="node", bytes_per_second=2**20)
     bucket_writes.put_backpressure(bucket, {"policy": "reject"}, author="olga")
     page = console.get(reverse("admin:settings")).content.decode()
     assert "RS3GW_REPLICATION_MODE" in page

@@ -11,11 +11,11 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from cluster import selectors as cluster
-from cluster.core.tokens import TokenState
+from cluster.core.token_states import TokenState
 from cluster.models import JoinToken, LeaveRun, Node, PeerView, RemovedNode
 from cluster.services import disk_space
 from replication.models import DeleteHold, HealingJob, Lane
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from rs3gw.alerts.models import AlertStanding
 from rs3gw.common import clock
 from rs3gw.console import navigation

@@ -6,7 +6,7 @@ import zipfile
 import pytest
 
 from replication.jobs import turns
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role

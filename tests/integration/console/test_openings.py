@@ -8,14 +8,14 @@ from django.test import Client
 from django.urls import reverse
 
 from cluster import selectors as cluster
-from replication.log import bucket_writes
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision, ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.core.refusals import SLOTS
+from replication.regions.connections import region_writes
 from replication.regions.openings import selectors
 from replication.regions.openings import services as openings
 from replication.regions.refusals import services as refusals
+from replication.regions.refusals.core import SLOTS
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.config import services as config

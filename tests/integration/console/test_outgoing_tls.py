@@ -14,8 +14,8 @@ from allauth.socialaccount.adapter import get_adapter
 from django.conf import settings as django_settings
 
 from cluster import certificates as cluster_certificates
-from replication.log import limit_stores
-from replication.regions.s3_endpoints import endpoint
+from replication.log.sending import throttle_state
+from replication.regions.s3_endpoints import endpoint_client
 from rs3gw import celery
 from rs3gw.alerts import mail, selectors, services, tasks, webhook
 from rs3gw.alerts.errors import ChannelError
@@ -30,8 +30,8 @@ from rs3gw.notifications import clients
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.remote.client import Client
 from rs3gw.s3.sts import provider
-from rs3gw.server.devcluster import certificates
-from rs3gw.storage.s3_endpoint import S3Endpoint
+from rs3gw.server.devcluster import dev_authority
+from rs3gw.storage.s3_body_client import S3Endpoint
 
 ROOT = Path(__file__).parents[3]
 BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
@@ -45,12 +45,12 @@ def _only_public_authorities(node, settings, monkeypatch):
     for name in (trust.SETTING, "SSL_CERT_FILE", "SSL_CERT_DIR"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("no_proxy", "*")
-    monkeypatch.setattr("rs3gw.storage.s3_endpoint.ATTEMPTS", 1)
+    monkeypatch.setattr("rs3gw.storage.s3_body_client.ATTEMPTS", 1)
 
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    return certificates.make(tmp_path_factory.mktemp("tls"))
+    return dev_authority.make(tmp_path_factory.mktemp("tls"))
 
 
 @contextlib.contextmanager
@@ -112,10 +112,10 @@ def web_identity(port, patch):
 
 def s3_endpoint(port, _):
     url, keys = f"https://127.0.0.1:{port}", {"access_key": "a", "secret_key": "s"}
-    access = endpoint.Access(
+    access = endpoint_client.Access(
         endpoint=url, signing_region="us-east-1", addressing="path", attempts=1, **keys
     )
-    endpoint.ping(endpoint.open_client(access), url, "photos")
+    endpoint_client.ping(endpoint_client.open_client(access), url, "photos")
 
 
 def body_store(port, _):
@@ -159,7 +159,7 @@ ON_SCREEN = {
 CLIENTS = {
     **ON_SCREEN,
     "broker": broker,
-    "limits": lambda port, _: limit_stores.store_for(f"rediss://127.0.0.1:{port}/0").read(["a"]),
+    "limits": lambda port, _: throttle_state.store_for(f"rediss://127.0.0.1:{port}/0").read(["a"]),
     "sign-on": sign_on,
     "web identity": web_identity,
     "body store": body_store,
@@ -188,7 +188,7 @@ def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch):
                 failure = error
         return bool(server.trusted), failure
 
-    stranger = certificates.make(files.ca.parent / name)
+    stranger = dev_authority.make(files.ca.parent / name)
     is_trusted, failure = attempt("")
     assert not is_trusted
     if name in ON_SCREEN:

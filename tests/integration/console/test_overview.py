@@ -16,16 +16,11 @@ from django.urls import reverse
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
-from replication.log import (
-    backlog,
-    bandwidth,
-    bucket_writes,
-    link_history,
-    link_reports,
-    throttling,
-)
-from replication.log.core.link_reports import ReportedLink
-from replication.log.lanes import ensure_lanes
+from replication.log.core.link_report_format import ReportedLink
+from replication.log.sending import throttling
+from replication.log.sending.lanes import ensure_lanes
+from replication.log.status import link_reports, link_samples
+from replication.log.writes import bandwidth_limits, bucket_writes, member_backlog
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,
@@ -36,9 +31,10 @@ from replication.models import (
     Lane,
     NodeSample,
 )
-from replication.regions import region_writes, rule_writes
-from replication.regions.insight import topology
+from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import LINKS
+from replication.regions.rules import rule_writes
+from replication.regions.sync_status import topology
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
@@ -78,7 +74,7 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, buck
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
     make_events(40, age_seconds=70)
-    bandwidth.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
+    bandwidth_limits.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     now = clock.utcnow()
     Lane.objects.update(cursor=999, rate_bytes_per_second=990_000, last_success_at=now)
     throttling.forget_limits()
@@ -122,7 +118,7 @@ def test_deliveries_parked_for_same_cause_are_retried_together(console, make_eve
 
 
 def test_stopped_worker_is_reported_in_headline(console, lane, monkeypatch):
-    assert link_history.write_samples(clock.utcnow() - timedelta(minutes=10))
+    assert link_samples.write_samples(clock.utcnow() - timedelta(minutes=10))
     later = clock.monotonic() + 3600
     monkeypatch.setattr(clock, "monotonic", lambda: 0.0)  # The node has just started.
     assert "worker" not in live(console)["verdict"]
@@ -183,8 +179,8 @@ def test_rest_returns_link_history_of_last_hour(console, lane, make_events):
     make_events(5, age_seconds=30)
     found = console.get("/api/cluster/history/").json()
     assert (found["links"], found["at"][-1] - found["at"][0]) == ([], 3600)
-    link_history.write_samples(clock.utcnow() - timedelta(minutes=2))
-    link_history.write_samples()
+    link_samples.write_samples(clock.utcnow() - timedelta(minutes=2))
+    link_samples.write_samples()
     found = console.get("/api/cluster/history/?seconds=900").json()
     assert found["step_seconds"] == 60
     assert found["whole"]["waiting"][-3:] == [5, None, 5]
@@ -202,7 +198,7 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
     def cost():
         # What is read once a second is read now, however slow the machine is.
         throttling.forget_limits()
-        backlog.cached.forget()
+        member_backlog.cached.forget()
         with CaptureQueriesContext(connection) as captured:
             page = console.get("/admin/").content.decode()
         return len(captured), page
@@ -214,14 +210,14 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
 
     grow(["few-0", "few-1"])
     park(make_events(2))
-    link_history.write_samples()
+    link_samples.write_samples()
     console.get("/admin/")
     few, page = cost()
     assert 'class="map wide"' in page
     grow(f"many-{number:02}" for number in range(40))
     park(make_events(60, start=3000))
     NodeSample.objects.all().delete()
-    link_history.write_samples()
+    link_samples.write_samples()
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
@@ -257,7 +253,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     picture = live(console)["map"]
     assert "2 of 3 nodes up" in picture
     assert "eu-west-1 to us-east-1: behind, 7 changes waiting" in picture
-    link_history.write_samples()
+    link_samples.write_samples()
     assert NodeSample.objects.get().waiting >= 7
 
 

@@ -6,9 +6,13 @@ import pytest
 
 from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
-from replication.log import event_log, link_history, rule_backlog, selectors
+from replication.log import event_log
+from replication.log.status import link_samples, rule_backlog, selectors
 from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pauses, region_writes, rule_writes, tasks
+from replication.regions import tasks
+from replication.regions.connections import region_writes
+from replication.regions.pauses import region_pauses
+from replication.regions.rules import rule_writes
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
 from rs3gw.people import services as people
@@ -42,9 +46,9 @@ def test_pausing_all_does_not_end_an_earlier_pause(api, region, monkeypatch):
     region_writes.save_region(name="ap-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40)
     api.post("/api/regions/ap-1/pause")
     api.post("/api/replication/pause", {"until": clock.utcnow() + timedelta(hours=1)})
-    assert pauses.current().keys() == {"ap-1", "eu-west-1"}
+    assert region_pauses.current().keys() == {"ap-1", "eu-west-1"}
     pass_hours(monkeypatch, 2)
-    assert pauses.current().keys() == {"ap-1"}
+    assert region_pauses.current().keys() == {"ap-1"}
     assert all(row["is_enabled"] for row in api.post("/api/replication/resume").json())
 
 
@@ -55,7 +59,7 @@ def test_invalid_or_unauthorized_pause_is_refused(console, region, monkeypatch):
     console.force_login(people.make_person(username="vera", role="viewer"))
     for path in ("/admin/pause/", "/admin/resume/", "/api/replication/pause"):
         assert console.post(path, {}).status_code == 403
-    assert not pauses.current()
+    assert not region_pauses.current()
 
 
 @pytest.mark.parametrize("judged_max", [1, 1000])
@@ -73,8 +77,8 @@ def test_backlog_counts_only_changes_matching_a_rule(
         Lane.objects.create(
             destination_kind="region", destination=region.name, shard=shard, cursor=cursor
         )
-    pauses.pause([region], author="olga")
-    link_history.write_samples()
+    region_pauses.pause([region], author="olga")
+    link_samples.write_samples()
 
     link = console.get("/admin/").context["links"][0].link
     assert (link.waiting, link.waiting_bytes) == (3, 15)

@@ -16,7 +16,7 @@ from django.core.cache import cache
 from django.core.management import CommandError, call_command
 from django.test import Client
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from tests.integration.console.conftest import PASSWORD

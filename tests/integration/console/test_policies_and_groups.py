@@ -10,12 +10,13 @@ from django.contrib.auth import get_user_model
 from django.urls import reverse
 
 from cluster import selectors as cluster
-from replication.log import register_writes, registers
+from replication.log import registers
+from replication.log.writes import register_writes
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from tests.integration.console.test_api_users import send
 from tests.integration.s3.in_process import client_with
@@ -53,7 +54,7 @@ def client_of(owner, **more):
 @pytest.fixture(autouse=True)
 def shop(bucket, put_object):
     put_object(bucket, "cat")
-    policies.put_policy("read", READ)
+    groups_and_policies.put_policy("read", READ)
     return users.create_user(user_id="shop", account_id="root")
 
 
@@ -89,7 +90,7 @@ def test_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
     ],
 )
 def test_refused_change_gives_reason_and_changes_nothing(api, method, path, body, words):
-    policies.put_group("staff", attached_policies=["read"], members=["shop"])
+    groups_and_policies.put_group("staff", attached_policies=["read"], members=["shop"])
     before = config.export()
 
     answer = send(api, method, f"/api/{path}", body)
@@ -100,7 +101,7 @@ def test_refused_change_gives_reason_and_changes_nothing(api, method, path, body
 
 
 def test_form_leaves_omitted_fields_as_they_are(api):
-    policies.put_group("staff", attached_policies=["read"])
+    groups_and_policies.put_group("staff", attached_policies=["read"])
     s3, form = client_of("shop", access_key_id="KEY"), "application/x-www-form-urlencoded"
 
     api.patch("/api/s3-users/shop", "groups=staff", form)
@@ -113,7 +114,7 @@ def test_form_leaves_omitted_fields_as_they_are(api):
 def test_policy_that_another_node_deleted_denies_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])
-    register_writes.delete_register(scope=policies.POLICY_SCOPE, name="read")
+    register_writes.delete_register(scope=groups_and_policies.POLICY_SCOPE, name="read")
 
     assert allowed(client_of("shop")) == set()
 
@@ -139,13 +140,13 @@ def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
 
 
 def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
-    policies.put_group("staff")
+    groups_and_policies.put_group("staff")
     for change, has_account in [
-        (lambda: policies.set_attached("read", shop, is_attached=True), False),
+        (lambda: groups_and_policies.set_attached("read", shop, is_attached=True), False),
         (lambda: users.put_user_policy(shop, "all", EVERYTHING), False),
         (lambda: users.update_user(shop, attached_policies=[]), True),
-        (lambda: policies.put_group("staff", members=["shop"]), False),
-        (lambda: policies.put_group("staff", members=[]), True),
+        (lambda: groups_and_policies.put_group("staff", members=["shop"]), False),
+        (lambda: groups_and_policies.put_group("staff", members=[]), True),
     ]:
         change()
         assert (registers.read(users.USER_SCOPE, "shop")["account_id"] == "root") == has_account
@@ -153,8 +154,8 @@ def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
 
 
 def test_upgrade_enforces_limits_that_older_release_only_stored(shop):
-    policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
-    policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
+    groups_and_policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
+    groups_and_policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
     users.put_user_policy(shop, "write", WRITE)
     users.update_user(shop, attached_policies=["read"])
     user, limited = client_of("shop"), client_of("root", policy=READ)
@@ -202,7 +203,7 @@ def test_admin_manages_policies_and_groups(console, shop):
 
 
 def test_operator_has_read_only_access_to_policies_and_groups(client):
-    policies.put_group("staff", attached_policies=["read"], members=["shop"])
+    groups_and_policies.put_group("staff", attached_policies=["read"], members=["shop"])
     person = get_user_model().objects.create_user("operator", is_staff=True)
     people.set_role(person, Role.OPERATOR)
     client.force_login(person)

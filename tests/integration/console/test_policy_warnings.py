@@ -5,10 +5,11 @@ import json
 import pytest
 from django.urls import reverse
 
-from replication.log import bucket_writes, register_writes, registers
+from replication.log import registers
+from replication.log.writes import bucket_writes, register_writes
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.s3.models import AccessKey, S3Policy
 
 
@@ -37,7 +38,9 @@ def shop(bucket):
 @pytest.fixture
 def stored(bucket, shop):
     """Store wrong policies as they arrive from a member that does not check them."""
-    register_writes.put_register(scope=policies.POLICY_SCOPE, name="old", value={"document": WRONG})
+    register_writes.put_register(
+        scope=groups_and_policies.POLICY_SCOPE, name="old", value={"document": WRONG}
+    )
     value = registers.read(users.USER_SCOPE, "shop")
     users.publish("shop", {**value, "policies": {"old": WRONG}}, "")
     access_keys.create_access_key(owner="shop", policy=WRONG, stored_policy=WRONG)

@@ -8,14 +8,15 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
-from replication.log import link_history, object_writes, rpo_targets
 from replication.log.errors import ControlError
-from replication.log.lanes import ensure_lanes
+from replication.log.sending.lanes import ensure_lanes
+from replication.log.status import link_samples, rpo_targets
+from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
-from replication.regions import region_writes, rule_writes
-from replication.regions.core.topology import Edge, Place
-from replication.regions.insight import preview
+from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import RULES
+from replication.regions.rules import rule_preview, rule_writes
+from replication.regions.sync_status.core.rule_loops import Edge, Place
 from rs3gw.common import clock
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -75,7 +76,7 @@ def test_preview_names_objects_matched_by_higher_priority_rule(console, objects,
 
 
 def test_preview_of_large_bucket_is_partial(console, objects, region, monkeypatch):
-    monkeypatch.setattr(preview, "SECONDS_MAX", -1.0)
+    monkeypatch.setattr(rule_preview, "SECONDS_MAX", -1.0)
     found = ask(console, "/api/rules/preview/", RULE).json()
     assert not found["is_complete"]
     assert found["objects"] == 1
@@ -160,7 +161,7 @@ def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
     (late,) = rpo_targets.missed()
     assert (late.rule, late.target_seconds) == ("out", 60)
     assert 90 <= late.waiting_seconds < 200
-    link_history.write_samples()
+    link_samples.write_samples()
     assert b"misses its RPO target" in console.get("/admin/").content
     Lane.objects.update(cursor=10_000)
     assert rpo_targets.missed() == []

@@ -9,8 +9,8 @@ from django.core.cache import cache
 from django.test import Client
 from django.urls import get_resolver, reverse
 
-from cluster.services import tokens as join_tokens
-from replication.log import bucket_writes
+from cluster.services import join_tokens
+from replication.log.writes import bucket_writes
 from rs3gw.common.web.forwarded import networks
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role

@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError
 from django.core.management import CommandError, call_command
 
-from replication.log import link_history
+from replication.log.status import link_samples
 from rs3gw.alerts import measuring
 from rs3gw.common import process_state
 from rs3gw.s3.models import S3User
@@ -213,7 +213,7 @@ def test_quota_usage_is_measured_and_triggers_alerts(api, s3):
     assert 'rs3gw_quota_bytes{kind="bucket",name="photos"} 1000.0' in metrics
     assert 'rs3gw_quota_used_ratio{kind="bucket",name="photos"} 0.9' in metrics
     assert 'rs3gw_quota_used_ratio{kind="account",name="root"} 0.5' in metrics
-    link_history.write_samples()
+    link_samples.write_samples()
     found = measuring.take()
     assert found["quota_used", "The bucket photos"] == 90
 

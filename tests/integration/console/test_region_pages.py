@@ -8,9 +8,9 @@ from django.urls import reverse
 
 from replication.log import registers
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
-from replication.regions import rule_writes
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.s3_endpoints import checks
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints import connection_test
 
 SECRET = "never-to-be-shown"
 FORM = {
@@ -39,7 +39,7 @@ def found(monkeypatch):
         asked.append((accesses[0].endpoint, accesses[0].secret_key, buckets[0]))
         return [outcome]
 
-    monkeypatch.setattr(checks, "check_region", check)
+    monkeypatch.setattr(connection_test, "check_region", check)
     return asked
 
 

@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rest_framework.test import APIRequestFactory, force_authenticate
 from rest_framework.views import APIView
 
-from rs3gw.common.web.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
 from rs3gw.people.access import RolePermission, declared_permission
 from rs3gw.people.core.roles import Role

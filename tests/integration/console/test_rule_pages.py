@@ -11,11 +11,11 @@ from django.contrib.auth.models import Permission
 from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
-from replication.log.lanes import ensure_lanes
+from replication.log.sending.lanes import ensure_lanes
 from replication.models import BucketReplicationConfig, RegisterRevision
-from replication.regions import rule_history, rule_writes
 from replication.regions.region_endpoints import SPACE
-from rs3gw.s3.replication_rules.core.documents import parse_replication
+from replication.regions.rules import rule_revisions, rule_writes
+from rs3gw.s3.replication_rules.core.replication_xml import parse_replication
 from tests.answers import peers_answer
 
 NAME = "replication_bucketreplicationconfig"
@@ -143,7 +143,7 @@ def test_rule_is_reverted_by_rest_and_in_admin(console, rule, region):
 
 def test_reverting_rule_asks_how_to_handle_replicas(console, rule, region, put_object, bucket):
     put_object(bucket, "other/1")
-    (first,) = rule_history.rule_revisions(rule)
+    (first,) = rule_revisions.rule_revisions(rule)
     rule_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
     url = url_of("restore", rule.pk)
     asked = console.post(url, {"revision": first.name})

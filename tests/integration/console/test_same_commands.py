@@ -12,7 +12,7 @@ from django.core.management import call_command, get_commands, load_command_clas
 from django.core.management.base import BaseCommand
 
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
-from replication.regions.failover import drills, exchange
+from replication.regions.failover import drills, report_exchange
 from rs3gw.alerts import selectors
 from rs3gw.common import clock
 from rs3gw.remote.client import Client
@@ -164,7 +164,7 @@ def test_jobs_are_controlled(run, bucket):
 
 def test_drills_are_scheduled(run, monkeypatch):
     saved = []
-    monkeypatch.setattr(exchange, "partner", lambda _: "eu")
+    monkeypatch.setattr(report_exchange, "partner", lambda _: "eu")
     monkeypatch.setattr(drills, "save_schedule", lambda _, one, author: saved.append(one))
     run("drill schedule 7d --rpo-seconds 5 --rto-seconds 2m")
     assert saved == [drills.DrillSchedule(interval_seconds=604_800, rpo_seconds=5, rto_seconds=120)]

@@ -12,10 +12,10 @@ from django.db import connection
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.models import Register, RegisterRevision, ReplicationEventRecord
-from rs3gw.console import shared_people
 from rs3gw.people import services
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.server import first_start
+from rs3gw.shared_people import people_registers
 from rs3gw.storage.core.siblings import Stamp
 
 TABLES = (User, User.groups.through, Person, Authenticator, ApiToken, Register, RegisterRevision)
@@ -30,7 +30,7 @@ def at(node, settings, monkeypatch):
     kept, visited = {}, ["a"]
 
     def go(name, *, hears=True, order="pk"):
-        shared_people.share()
+        people_registers.share()
         with connection.cursor() as cursor:
             for model in TABLES:
                 kept[visited[-1], model] = list(model.objects.all())

@@ -3,10 +3,10 @@
 import pytest
 from django.urls import reverse
 
-from replication.log.register_writes import put_register
+from replication.log.writes.register_writes import put_register
 from replication.models import BucketReplicationConfig, RegionPairing
 from replication.regions import region_endpoints
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions.connections.region_writes import S3Options, save_s3_region
 from tests.answers import peers_answer
 
 SHARES = "/api/regions/eu-west-1/shares/"

@@ -2,13 +2,14 @@
 
 import pytest
 
-from replication.log import bucket_writes, entries, write_holds
+from replication.log import entries, write_holds
 from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
-from replication.regions import rule_writes
-from replication.regions.insight import topology
 from replication.regions.region_endpoints import LINKS
+from replication.regions.rules import rule_writes
 from replication.regions.serving import allowed_buckets, region_requests, remote_reads
+from replication.regions.sync_status import topology
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from tests.answers import peers_answer

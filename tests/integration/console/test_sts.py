@@ -19,7 +19,7 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.accounts import access_keys, policies, sessions, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.s3.models import S3Session
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.sts import provider
@@ -45,10 +45,10 @@ MANY = [str(3**number) for number in range(300)]
 @pytest.fixture(autouse=True)
 def key(bucket, put_object):
     put_object(bucket, "cat")
-    policies.put_policy("read", READ)
-    policies.put_policy("write", WRITE)
+    groups_and_policies.put_policy("read", READ)
+    groups_and_policies.put_policy("write", WRITE)
     users.create_user(user_id="shop", account_id="root")
-    policies.put_group("staff", attached_policies=BOTH, members=["shop"])
+    groups_and_policies.put_group("staff", attached_policies=BOTH, members=["shop"])
     return create_key()
 
 
@@ -107,7 +107,7 @@ def test_session_follows_changes_of_its_key_and_groups(sts, key):
     s3 = using(sts.assume_role(**ROLE))
     access_keys.limit_access_key(key, READ)
     assert allowed(s3) == {"read"}
-    policies.put_group("staff", members=[])
+    groups_and_policies.put_group("staff", members=[])
     assert allowed(s3) == set()
 
 
@@ -286,7 +286,7 @@ def exchange(sts):
 
 def test_token_claims_select_policies_and_groups(issuer, exchange, settings):
     settings.RS3GW_STS_AUDIENCES = ["cli"]
-    policies.put_policy("home", policy("s3:*", "arn:aws:s3:::photos/${jwt:email}"))
+    groups_and_policies.put_policy("home", policy("s3:*", "arn:aws:s3:::photos/${jwt:email}"))
     for claims, expected in [
         ({"policy": "read, write,unknown"}, BOTH),
         ({"policy": ["write", 5], "aud": ["other", "cli"]}, {"write"}),
@@ -330,7 +330,7 @@ def test_token_with_many_groups_keeps_those_named_in_policies(issuer, exchange, 
     before = using(exchange(token))
     assert allowed(before) == {"read"}
 
-    policies.put_policy("team", for_group("Allow", "s3:PutObject", "writ*"))
+    groups_and_policies.put_policy("team", for_group("Allow", "s3:PutObject", "writ*"))
     assert read_outcome(before) == "ok"
     assert allowed(using(exchange(token))) == BOTH
 
@@ -344,7 +344,7 @@ def test_groups_omitted_from_session_grant_no_access(issuer, exchange, sts):
     token = issuer.token(groups=[*MANY, "interns"], policy="read,only")
     only_numbers = [f"{digit}*" for digit in range(10)]
     only = for_group("Allow", "s3:PutObject", only_numbers, "ForAllValues:StringLike")
-    policies.put_policy("only", only)
+    groups_and_policies.put_policy("only", only)
     assert allowed(using(exchange(token))) == {"read"}
 
     narrow = {**ROLE, "Policy": for_group("Allow", "s3:*", MANY[99], "StringNotEquals")}
@@ -352,7 +352,7 @@ def test_groups_omitted_from_session_grant_no_access(issuer, exchange, sts):
     direct = sts.assume_role_with_web_identity(**narrow, WebIdentityToken=token)
     assert read_outcome(using(direct)) == "AccessDenied"
 
-    policies.put_policy("home", for_group("Deny", "s3:*", "${s3:prefix}"))
+    groups_and_policies.put_policy("home", for_group("Deny", "s3:*", "${s3:prefix}"))
     assert outcome(exchange, token=token) == "PackedPolicyTooLarge"
 
 

@@ -7,8 +7,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from replication.models import CopyJob, Delivery, Lane, ReplicationEventRecord
-from replication.regions import rule_writes
 from replication.regions.region_endpoints import TRACE
+from replication.regions.rules import rule_writes
 from rs3gw.common.logs import request_ids
 from rs3gw.common.web.admin import trace_url
 from tests.answers import peers_answer

@@ -10,11 +10,11 @@ from botocore.exceptions import ClientError
 
 from cluster import selectors, transport
 from cluster.core.node import NodeInfo, NodeState
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import traffic
 from rs3gw.storage import usage
-from rs3gw.usage import history, spool
+from rs3gw.usage import daily_usage, spool
 from rs3gw.usage.models import UsageDay
 from tests.integration.s3.in_process import client_of_views
 
@@ -41,7 +41,7 @@ def days_later(monkeypatch):
 def work():
     spool.flush()
     usage.measure(seconds_max=60)
-    history.update()
+    daily_usage.update()
     traffic.deliver_logs()
 
 
@@ -83,7 +83,7 @@ def test_growth_follows_a_bucket_until_it_is_deleted(api, s3, bucket, put_object
         work()
     by_day = report(api, "size_bytes", "growth_bytes", query="step=day")
     assert by_day == [(100, 0), (150, 50), (0, -150)]
-    days_later(history.KEPT_DAYS + 6)
+    days_later(daily_usage.KEPT_DAYS + 6)
     work()
     assert not UsageDay.objects.exists()
 
@@ -158,5 +158,5 @@ def test_peer_counts_are_merged_once_and_never_decrease(api, s3, monkeypatch):
     )
     monkeypatch.setattr(selectors, "routable", lambda: [other])
     monkeypatch.setattr(transport, "client", lambda _: SimpleNamespace(request=answer))
-    history.update()
+    daily_usage.update()
     assert report(api, "requests") == [(6,)]

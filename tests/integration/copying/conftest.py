@@ -3,11 +3,12 @@
 import pytest
 
 from replication.jobs import turns
-from replication.log import bucket_writes, transport
-from replication.log.doorbell import Doorbell
+from replication.log.sending import event_transport
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
 from replication.models import CopyJob, ReplicationEventRecord, ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.copying import walk
+from replication.regions.connections import region_writes
+from replication.regions.copying import compare_and_copy
 from tests.integration.copying.regions import EAST, WEST, Regions, put
 
 
@@ -18,10 +19,10 @@ def regions(db, one_shard, settings, monkeypatch, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path
     settings.RS3GW_REGION = ""
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
-    monkeypatch.setattr(walk, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
     made = Regions(tmp_path)
-    monkeypatch.setattr(transport, "reachable_client", lambda to: made.client(to.name))
-    monkeypatch.setattr(transport, "peer_clients", lambda to: [made.client(to.name)])
+    monkeypatch.setattr(event_transport, "reachable_client", lambda to: made.client(to.name))
+    monkeypatch.setattr(event_transport, "peer_clients", lambda to: [made.client(to.name)])
     for here, there in ((WEST, EAST), (EAST, WEST)):
         with made.at(here):
             region_writes.save_region(name=there, endpoints=["127.0.0.2:9"], pairing_key="k" * 32)

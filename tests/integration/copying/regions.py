@@ -10,8 +10,10 @@ from cluster import conf, selectors
 from cluster import transport as cluster_transport
 from cluster.rpc.membership_endpoints import PING
 from replication import models as rows
-from replication.log import event_log, lanes, links, object_writes
-from replication.regions.routing import region_route
+from replication.log import event_log
+from replication.log.sending import lanes, link_breakers
+from replication.log.writes import object_writes
+from replication.regions.sending.region_routes import region_route
 from rs3gw.common import identity
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage import selectors as stored
@@ -84,7 +86,7 @@ class Regions:
         settings.RS3GW_DATA_DIR.mkdir(exist_ok=True)
         identity.load.cache_clear()
         clock_shards.shard_count.cache_clear()
-        for module in (conf, selectors, links):
+        for module in (conf, selectors, link_breakers):
             module.forget()
 
     @contextlib.contextmanager

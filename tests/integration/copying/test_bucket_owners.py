@@ -7,32 +7,22 @@ from django.apps import apps
 from django.urls import reverse
 
 from replication.core.events import EventKind
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Left
 from replication.jobs import controls, turns
-from replication.log import (
-    bandwidth,
-    bucket_state,
-    bucket_writes,
-    event_log,
-    object_writes,
-    registers,
-    selectors,
-    throttling,
-)
+from replication.log import bucket_state, event_log, registers
 from replication.log.errors import ControlError
-from replication.log.register_writes import put_register
+from replication.log.sending import throttling
+from replication.log.status import selectors
+from replication.log.writes import bandwidth_limits, bucket_writes, object_writes
+from replication.log.writes.register_writes import put_register
 from replication.models import BucketReplicationConfig, DeleteHold, ReplicationRegion
-from replication.regions import (
-    delete_guard,
-    held_deletes,
-    region_writes,
-    routing,
-    rule_history,
-    rule_owners,
-    rule_writes,
-)
-from replication.regions.serving import allowed_buckets, region_requests, remote_reads, source
+from replication.regions import rule_owners
+from replication.regions.connections import region_writes
+from replication.regions.delete_guard import delete_counts, held_deletes
+from replication.regions.rules import rule_revisions, rule_writes
+from replication.regions.sending import region_routes
+from replication.regions.serving import allowed_buckets, read_answers, region_requests, remote_reads
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import users
 from rs3gw.storage import selectors as stored
@@ -71,7 +61,7 @@ def save_as_earlier_release(name, **changes):
 
 def sent():
     """Return the rule by which a lane would send each written key of the log."""
-    route = routing.region_route(WEST)
+    route = region_routes.region_route(WEST)
     parcels = filter(None, map(route.select, event_log.read_after(0, 0, 500)))
     return {p.event.key: p.rule.name for p in parcels if p.event.kind == EventKind.PUT_OBJECT}
 
@@ -125,8 +115,8 @@ def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(
     rule_writes.resume_rule(rule, author="ann")
     edited = save_rule("first", destination_bucket="elsewhere")
     save_as_earlier_release("first", priority=3)
-    oldest = rule_history.rule_revisions(edited)[-1].name
-    assert rule_history.restore_rule(edited, oldest, author="ann").owner == "alice"
+    oldest = rule_revisions.rule_revisions(edited)[-1].name
+    assert rule_revisions.restore_rule(edited, oldest, author="ann").owner == "alice"
     assert sent() == {"of-alice": "first"}
 
 
@@ -135,7 +125,7 @@ def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule)
     rule_writes.delete_rule(rule=rule)
     new = save_rule("first", destination_bucket="elsewhere")
     with pytest.raises(ControlError, match="made for the bucket photos of alice"):
-        rule_history.restore_rule(new, rule_history.rule_revisions(new)[-1].name, author="ann")
+        rule_revisions.restore_rule(new, rule_revisions.rule_revisions(new)[-1].name, author="ann")
 
 
 def test_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule):
@@ -177,7 +167,7 @@ def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
 
 
 def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
-    bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
+    bandwidth_limits.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
     allowed_buckets.save(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):
         recreate_for(owner)
@@ -192,7 +182,7 @@ def test_read_through_serves_only_a_bucket_of_the_same_owner(
 ):
     def ask(region, path, question, *_):
         with regions.at(region):
-            return getclosurevars(source.entry.function).nonlocals["function"](WEST, question)
+            return getclosurevars(read_answers.entry.function).nonlocals["function"](WEST, question)
 
     save_rule("first", read_through=True, sends_offer=False)
     monkeypatch.setattr(region_requests, "ask", ask)
@@ -211,7 +201,7 @@ def test_former_owners_delete_hold_does_not_affect_next_owner(rule, settings):
         # The guard counts only deletes of objects that are older than its window.
         for key in keys:
             ObjectVersion.objects.filter(bucket=bucket, key=key).update(state="live", hlc=1)
-        held = delete_guard.screen(deletes, WEST)[1]
+        held = delete_counts.screen(deletes, WEST)[1]
         ObjectVersion.objects.filter(bucket=bucket).delete()
         return len(held)
 
@@ -246,7 +236,7 @@ def test_rule_of_deleted_bucket_is_flagged_and_blocks_nothing(
 def test_config_plan_warns_about_settings_of_former_owner(rule, admin_client):
     for account in ("alice", "bob"):
         users.ensure_account(account)
-    bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
+    bandwidth_limits.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
     file = {section: config.export()[section] for section in ("buckets", "rules", "bandwidth")}
     delete()
     assert config.plan(file).warnings == ()

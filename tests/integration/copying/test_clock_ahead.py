@@ -3,10 +3,11 @@
 import pytest
 
 from replication import tasks
-from replication.log import bucket_writes, drain
 from replication.log.core.clock_skew import refusal_message, wait_seconds
+from replication.log.sending import drain
+from replication.log.writes import bucket_writes
 from replication.models import Delivery
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from tests.integration.copying.regions import WEST, put, texts
 

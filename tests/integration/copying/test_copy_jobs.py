@@ -3,15 +3,16 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls, turns
-from replication.log import bucket_writes, lanes, object_writes
 from replication.log.errors import ControlError
+from replication.log.sending import lanes
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, Lane, ReplicationEventRecord
-from replication.regions import rule_writes
-from replication.regions.copying import walk, worker
-from replication.regions.insight import canaries
-from rs3gw.storage.core.attributes import TAGGING
+from replication.regions.copying import compare_and_copy, job_scheduler
+from replication.regions.rules import rule_writes
+from replication.regions.sync_status import canaries
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.copying.regions import WEST, deliver, put, texts
 
@@ -132,7 +133,7 @@ def test_repair_from_empty_source_deletes_nothing(regions, west, old, finish):
 
 
 def test_copy_job_saves_its_cursor_when_interrupted(regions, west, old, finish, monkeypatch):
-    monkeypatch.setattr(walk, "PAGE_ROWS", 2)
+    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 2)
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
     turns.work_on(job, seconds_max=0)
@@ -153,12 +154,12 @@ def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
     job = CopyJob.objects.get(name="backfill:out")
     controls.pause(job, author="olga")
     assert (job.state, job.changed_by) == ("paused", "olga")
-    worker.work()
+    job_scheduler.work()
     assert finish(job.name).sent_objects == 0
     with pytest.raises(ControlError):
         controls.pause(job, author="olga")
     controls.resume(job, author="olga")
-    worker.work()
+    job_scheduler.work()
     job.refresh_from_db()
     assert (job.state, job.sent_objects) == ("done", 5)
     with pytest.raises(ControlError):
@@ -181,7 +182,7 @@ def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
     put(old, "missed")
     ReplicationEventRecord.objects.all().delete()
     Lane.objects.update(state="resync")
-    worker.begin_resyncs()
+    job_scheduler.begin_resyncs()
     assert set(Lane.objects.values_list("state", flat=True)) == {"running"}
     assert finish("resync:eu-west-1").sent_objects == 1
     with regions.at(WEST):
@@ -192,8 +193,8 @@ def test_copies_are_verified_periodically(regions, west, old, finish, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
-    worker.begin_comparisons()
-    worker.begin_comparisons()
+    job_scheduler.begin_comparisons()
+    job_scheduler.begin_comparisons()
     job = finish("verify:eu-west-1")
     assert (job.run, job.state, job.is_equal) == (1, "done", True)
     lanes.ensure_lanes()

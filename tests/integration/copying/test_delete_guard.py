@@ -2,10 +2,13 @@
 
 import pytest
 
-from replication.log import drain, lanes, object_writes, registers
+from replication.log import registers
 from replication.log.errors import ControlError
+from replication.log.sending import drain, lanes
+from replication.log.writes import object_writes
 from replication.models import DeleteHold, Delivery, HeldDelete, Lane, ReplicationRegion
-from replication.regions import held_deletes, rule_writes
+from replication.regions.delete_guard import held_deletes
+from replication.regions.rules import rule_writes
 from rs3gw.common import identity
 from rs3gw.storage.models import Bucket
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts

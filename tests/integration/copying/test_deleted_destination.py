@@ -2,14 +2,15 @@
 
 import pytest
 
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls
-from replication.log import bucket_writes, event_log, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import BucketReplicationConfig, ReplicationEventRecord
-from replication.regions import rule_writes
-from rs3gw.storage.core.attributes import TAGGING
+from replication.regions.rules import rule_writes
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
 from tests.integration.copying.regions import WEST, deliver, put, texts
@@ -110,7 +111,7 @@ def test_recreated_destination_applies_its_default_retention(regions, photos, ru
 
 
 def test_version_is_not_restored_without_its_body(regions, photos, run, monkeypatch):
-    monkeypatch.setattr("replication.regions.copying.sending.RETRY_SECONDS", 0)
+    monkeypatch.setattr("replication.regions.copying.job_sender.RETRY_SECONDS", 0)
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos")
         InlineBody.objects.all().delete()

@@ -8,8 +8,8 @@ from django.core.management import CommandError, call_command
 from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.jobs import turns
-from replication.log import bucket_writes, object_writes
 from replication.log.errors import ControlError, WritesHeld
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -18,19 +18,20 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import rule_writes, share_agreements
-from replication.regions.core.failover import Decision, Phase
+from replication.regions import share_agreements
 from replication.regions.failover import (
-    actions,
-    decisions,
     drill_buckets,
     drills,
-    exchange,
-    plan,
-    worker,
+    main_sites,
+    operator_steps,
+    report_exchange,
+    supervision,
+    takeover_plan,
 )
+from replication.regions.failover.core import Decision, Phase
 from replication.regions.failover.drill_run import DrillRun
 from replication.regions.region_endpoints import FAILOVER
+from replication.regions.rules import rule_writes
 from rs3gw.alerts import measuring
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
@@ -57,8 +58,8 @@ class Sites:
 
     def work(self, site, *, delivers=True):
         with self.at(site):
-            exchange.sync(OTHER[site])
-            worker.take_steps(OTHER[site])
+            report_exchange.sync(OTHER[site])
+            supervision.take_steps(OTHER[site])
             if not self.regions.is_down:
                 turns.work_on_all(CopyJob.objects.filter(state="running"))
                 if delivers:
@@ -67,13 +68,13 @@ class Sites:
     def settle(self):
         for site in (EAST, WEST) * 5:
             self.work(site)
-            known = decisions.find(WEST, "photos")
+            known = main_sites.find(WEST, "photos")
             if site == WEST and known and known.phase is Phase.DONE:
                 return
 
     def promote(self, site, **options):
         with self.at(site):
-            actions.promote(OTHER[site], author="admin", **options)
+            operator_steps.promote(OTHER[site], author="admin", **options)
 
     def write(self, site, key):
         with self.at(site):
@@ -128,7 +129,7 @@ def holding(sites):
 
 
 def phase():
-    return decisions.find(WEST, "photos").phase
+    return main_sites.find(WEST, "photos").phase
 
 
 def pass_seconds(monkeypatch, seconds):
@@ -155,9 +156,9 @@ def test_write_missed_by_lane_is_reported_and_copied_during_failover(sites):
     sites.write(EAST, "missed")
     Lane.objects.update(cursor=10**6)
     with sites.at(WEST):
-        actions.compare(EAST, author="admin")
+        operator_steps.compare(EAST, author="admin")
         sites.work(EAST)
-        (found,) = plan.make(EAST).buckets[0].differences
+        (found,) = takeover_plan.make(EAST).buckets[0].differences
         assert (found.left, found.sample, set(texts("copies"))) == (1, ("missed",), {"first"})
     sites.promote(WEST)
     sites.settle()
@@ -172,7 +173,7 @@ def test_old_site_accepts_writes_again_after_drain_timeout(holding, monkeypatch)
     assert phase() is Phase.CANCELLED
     holding.regions.is_down = False
     with holding.at(WEST):
-        exchange.sync(EAST)
+        report_exchange.sync(EAST)
     assert holding.writable() == [EAST, WEST]
     assert holding.rules_on() == {EAST: [True], WEST: []}
 
@@ -184,7 +185,7 @@ def test_drained_site_keeps_refusing_writes_while_other_is_unreachable(holding, 
     pass_seconds(monkeypatch, 121)
     holding.work(EAST)
     with pytest.raises(ControlError, match="may have taken over"):
-        actions.cancel(WEST, author="admin")
+        operator_steps.cancel(WEST, author="admin")
     assert holding.writable() == [WEST]
 
 
@@ -192,7 +193,7 @@ def test_unresponsive_node_keeps_site_from_being_drained(holding, monkeypatch):
     silent = replace(cluster.self_info(), node_id="node-2", state="failed")
     deliver(WEST)
     monkeypatch.setattr(cluster, "peers", lambda: [silent])
-    worker.take_steps(WEST)
+    supervision.take_steps(WEST)
     assert phase() is Phase.HOLDING
 
 
@@ -203,7 +204,7 @@ def test_forced_failover_estimates_loss_and_delivers_late_writes(sites, monkeypa
     sites.write(EAST, "unknown")
     with sites.at(WEST), monkeypatch.context() as later:
         pass_seconds(later, 600)
-        (row,) = plan.make(EAST).buckets
+        (row,) = takeover_plan.make(EAST).buckets
         assert (row.missing_changes, row.missing_bytes) == (1, 1)
         assert row.seconds_at_risk >= 600
         assert row.estimated_changes >= 20
@@ -244,7 +245,7 @@ def test_both_sites_accept_writes_after_release_or_end_of_agreement(holding, end
     holding.settle()
     if ends_agreement:
         holding.share(EAST, [])
-        worker.supervise()
+        supervision.supervise()
     else:
         call_command("failover", "release")
     assert holding.writable() == [EAST, WEST]
@@ -293,10 +294,10 @@ def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
     assert sites.writable() == [WEST]
     assert put(selectors.get_bucket("taken"), "still-writable")
     with sites.at(WEST):
-        assert plan.make(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
-        assert set(decisions.made_with(EAST)) == {"copies"}
+        assert takeover_plan.make(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
+        assert set(main_sites.made_with(EAST)) == {"copies"}
         with pytest.raises(ControlError, match="deleted cannot fail over"):
-            actions.promote(EAST, buckets=["deleted"], force=True, author="admin")
+            operator_steps.promote(EAST, buckets=["deleted"], force=True, author="admin")
 
 
 def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
@@ -317,7 +318,7 @@ def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
 def test_failover_decision_with_wrong_bucket_pair_is_ignored(sites, name_there):
     wrong = Decision(bucket=name_there, other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
     with sites.at(WEST):
-        exchange.ask(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
+        report_exchange.ask(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
     assert sites.writable() == [EAST, WEST]
 
 
@@ -327,7 +328,7 @@ def test_failover_decisions_require_shared_bucket_and_agreement(sites):
 
     def tell(**fields):
         with sites.at(WEST):
-            exchange.ask(EAST, FAILOVER, {"decisions": [asdict(valid) | fields]})
+            report_exchange.ask(EAST, FAILOVER, {"decisions": [asdict(valid) | fields]})
 
     tell(other_bucket="private")
     for wrong in ({"at_ms": "1"}, {"at_ms": 2**52}, {"main": "ap-1"}, {"phase": "x"}):
@@ -338,7 +339,7 @@ def test_failover_decisions_require_shared_bucket_and_agreement(sites):
     sites.share(EAST, [])
     with pytest.raises(PeerError, match="has not agreed"):
         tell()
-    assert not decisions.by_region()
+    assert not main_sites.by_region()
 
 
 def test_failover_is_refused_for_bucket_with_no_replicated_data(sites, west):
@@ -373,7 +374,7 @@ def test_change_awaiting_retry_is_counted_once_in_failover_plan(sites):
     for cursor in (lane.cursor, event.position):
         Lane.objects.update(cursor=cursor)
         with sites.at(WEST):
-            (row,) = plan.make(EAST).buckets
+            (row,) = takeover_plan.make(EAST).buckets
         assert (row.missing_changes, row.missing_bytes) == (1, 1)
 
 
@@ -402,21 +403,21 @@ def test_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeypat
     wanted = {"configuration": {"drills": {WEST: {"interval_seconds": 3600}}}}
     assert client.post("/api/config/apply/", wanted, JSON).status_code == 200
     sites.regions.is_down = True
-    worker.run_drills(WEST)
+    supervision.run_drills(WEST)
     DrillRun(drills.history()[0]).run()
-    worker.run_drills(WEST)
+    supervision.run_drills(WEST)
     (drill,) = client.get("/api/drills").json()["drills"]
     assert (drill["state"], drill["author"], drill["rto_seconds"]) == ("failed", "schedule", None)
     assert measuring.take()["drill_failed", WEST] == 1
     assert f"drill with {WEST} failed" in client.get("/admin/").text
     pass_seconds(monkeypatch, 3601)
-    worker.run_drills(WEST)
+    supervision.run_drills(WEST)
     assert len(drills.history()) == 2
 
 
 def test_drill_whose_worker_was_restarted_fails(sites):
     drills.save(replace(drills.start(WEST, author="admin"), steps=["first"]))
-    worker.run_drills(WEST)
+    supervision.run_drills(WEST)
     assert "was stopped" in drills.latest()[WEST].problem
 
 

@@ -6,14 +6,17 @@ from dataclasses import replace
 import pytest
 
 from replication import tasks
-from replication.log import bucket_state, bucket_writes, event_log, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import bucket_state, event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import Refusal, ReplicationRegion
-from replication.regions import region_writes, rule_writes, share_agreements
+from replication.regions import share_agreements
+from replication.regions.connections import region_writes
 from replication.regions.gate import permission
 from replication.regions.openings import services as openings
+from replication.regions.rules import rule_writes
 from rs3gw.s3.core.policies import acl
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders

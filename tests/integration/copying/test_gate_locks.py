@@ -5,17 +5,19 @@ from dataclasses import replace
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Left
 from replication.jobs import controls
-from replication.log import bucket_writes, entries, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import entries
 from replication.log.core.envelope import Batch
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
-from replication.regions import held_deletes, rule_writes
-from replication.regions.copying import sending
+from replication.regions.copying import job_sender
+from replication.regions.delete_guard import held_deletes
+from replication.regions.rules import rule_writes
 from rs3gw.storage import blobs
-from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
+from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
@@ -114,7 +116,7 @@ def test_delete_that_bypasses_the_sources_governance_retention_deletes_the_copy(
 def test_narrowed_rule_does_not_remove_a_locked_copy(
     regions, west, version, finish, monkeypatch, mode
 ):
-    monkeypatch.setattr(sending, "RETRY_SECONDS", 0)
+    monkeypatch.setattr(job_sender, "RETRY_SECONDS", 0)
     retain("photos", mode)
     deliver(WEST)
     save_rule(west, filter=ReplicationFilter.prefix("z/"), left=Left.REMOVE)

@@ -6,11 +6,11 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.core.management import CommandError, call_command
 
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.management.commands import jobs
 from replication.models import CopyJob, DeleteHold
-from replication.regions import rule_writes
-from replication.regions.copying import worker
+from replication.regions.copying import job_scheduler
+from replication.regions.rules import rule_writes
 from tests.integration.copying.regions import WEST, deliver
 
 
@@ -104,7 +104,7 @@ def test_commands_compare_buckets_and_control_jobs(regions, rule, finish, capsys
     finish("backfill:out")
     capsys.readouterr()
     # A worker would take the job up while the command waits.
-    monkeypatch.setattr(jobs.clock, "sleep", lambda _: worker.work())
+    monkeypatch.setattr(jobs.clock, "sleep", lambda _: job_scheduler.work())
     call_command("compare", region=WEST, bucket="photos", json=True)
     told = json.loads(capsys.readouterr().out)
     assert (told["state"], told["done_objects"], told["differing"]) == ("done", 5, 0)

@@ -8,20 +8,24 @@ import pytest
 from cluster import selectors as cluster_selectors
 from replication.core.events import ORIGINAL, PLACED
 from replication.core.filters import ReplicationFilter
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Left
 from replication.jobs import controls
-from replication.log import backfill, bucket_writes, event_log, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving import backfill
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, CopyJob, ReplicationEventRecord, ReplicationRegion
-from replication.regions import region_writes, replication_status, rule_writes, tracing
+from replication.regions.connections import region_writes
 from replication.regions.copying import copy_answers
-from replication.regions.insight import preview
+from replication.regions.rules import rule_preview, rule_writes
+from replication.regions.sync_status import version_status
+from replication.regions.tracing import key_trace
 from rs3gw.common import identity, process_state
 from rs3gw.storage import clock_shards, conflicts, selectors
-from rs3gw.storage.core.attributes import RETENTION, TAGGING
+from rs3gw.storage.core.attribute_merging import RETENTION, TAGGING
 from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.models import ConflictRecord, ObjectVersion, VersionAttribute
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
@@ -233,7 +237,7 @@ def test_reverse_rule_sends_changes_to_copies_but_not_the_copies(regions, photos
     with regions.at(WEST):
         rule(EAST, "second", destination_bucket="photos")
         assert finish(f"backfill:second-{EAST}").sent_objects == 0
-        assert replication_status.is_replica(selectors.find_entry(bucket("second"), "a"))
+        assert version_status.is_replica(selectors.find_entry(bucket("second"), "a"))
         change("a", TAGGING, {"from": "west"}, "second")
         deliver(EAST)
     assert set(ObjectVersion.objects.values_list("actor", "seq")) == dots
@@ -251,7 +255,7 @@ def test_stand_in_version_from_another_region_is_parked(regions, photos):
 
 def status():
     process_state.reset()
-    return replication_status.of_version("photos", selectors.find_entry(bucket(), "b")).status
+    return version_status.of_version("photos", selectors.find_entry(bucket(), "b")).status
 
 
 def test_destination_change_reports_members_needing_upgrade(
@@ -292,10 +296,10 @@ def test_region_sees_only_its_own_writes_in_foreign_bucket(
     with regions.at(WEST):
         answer = copy_answers.answer(EAST, {**place, **span, "count": 0, "items": []})
         assert "secret" not in json.dumps(answer)
-        assert tracing.answer_region(EAST, {**place, "key": "0-secret-1"}) == {"served": None}
-        assert tracing.answer_region(EAST, {**place, "key": "b"})["served"]
+        assert key_trace.answer_region(EAST, {**place, "key": "0-secret-1"}) == {"served": None}
+        assert key_trace.answer_region(EAST, {**place, "key": "b"})["served"]
         asked = {"bucket": "theirs", "account": "bob"}
-        assert tracing.answer_region(EAST, asked) == {"versioning": None}
+        assert key_trace.answer_region(EAST, asked) == {"versioning": None}
 
 
 def test_verify_reports_objects_missing_when_destination_refuses_source(regions, photos, compare):
@@ -350,7 +354,9 @@ def test_policy_of_copy_is_rewritten_for_rules_destination(regions, photos, lead
         destination_bucket="first", transforms=strips, filter=ReplicationFilter.prefix("a")
     )
     regions.is_down = True
-    assert "Statement 1 of the policy stays here" in preview.preview(saved.to_rule()).warnings[-1]
+    assert (
+        "Statement 1 of the policy stays here" in rule_preview.preview(saved.to_rule()).warnings[-1]
+    )
     regions.is_down = False
     lead_to("first")
     assert policy_there(regions) == [allow("first/${aws:username}/*")]

@@ -3,11 +3,13 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.log import lanes, object_writes, paused_rules, rule_backlog
 from replication.log.errors import ControlError
+from replication.log.sending import lanes, paused_rules
+from replication.log.status import rule_backlog
+from replication.log.writes import object_writes
 from replication.models import CopyJob, Lane, ReplicationEventRecord, RulePause
-from replication.regions import rule_writes
-from replication.repair import garbage_collection
+from replication.regions.rules import rule_writes
+from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import clock
 from tests.integration.copying.regions import WEST, deliver, put, texts
 
@@ -53,11 +55,11 @@ def test_paused_rule_does_not_block_other_rules(regions, old, rules):
 
 
 def test_log_is_kept_for_a_paused_rule(regions, old, rules):
-    garbage_collection.trim_log(before=clock.utcnow())
+    log_and_tombstone_cleanup.trim_log(before=clock.utcnow())
     rule_writes.pause_rule(rules["cats"], author="olga")
     put(old, "cats/1")
     deliver(WEST)
-    garbage_collection.trim_log(before=clock.utcnow())
+    log_and_tombstone_cleanup.trim_log(before=clock.utcnow())
     assert ReplicationEventRecord.objects.filter(key="cats/1").exists()
 
 

@@ -6,22 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls, turns
-from replication.log import (
-    bucket_writes,
-    drain,
-    failures,
-    lanes,
-    large_transfers,
-    object_writes,
-    operator_actions,
-    progress,
-    rpo_targets,
-    rule_backlog,
-    selectors,
-)
 from replication.log.member_endpoints import WANTED_BODIES
+from replication.log.sending import drain, lanes, large_transfers, operator_actions
+from replication.log.status import failures, member_progress, rpo_targets, rule_backlog, selectors
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -30,13 +20,14 @@ from replication.models import (
     RefusedBucket,
     ReplicationEventRecord,
 )
-from replication.regions import replication_status, resending, rule_writes
-from replication.regions.failover import reports
-from replication.regions.insight import canaries, destination_checks, rule_states
+from replication.regions.copying import resending
+from replication.regions.failover import lag_reports
 from replication.regions.openings import selectors as incoming
 from replication.regions.openings import services as openings
 from replication.regions.region_endpoints import PERMISSION
-from replication.repair import garbage_collection
+from replication.regions.rules import destination_checks, rule_writes
+from replication.regions.sync_status import canaries, rule_states, version_status
+from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry
@@ -96,7 +87,7 @@ def state_of(name):
 
 def status_of(bucket, key):
     process_state.reset()
-    return replication_status.of_version(bucket.name, find_entry(bucket, key)).status
+    return version_status.of_version(bucket.name, find_entry(bucket, key)).status
 
 
 def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archive):
@@ -173,7 +164,7 @@ def test_changes_still_denied_by_policy_are_not_resent_every_round(regions, arch
 def test_refused_bucket_does_not_block_other_buckets(
     regions, archive, photos, settings, monkeypatch
 ):
-    monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 3)
+    monkeypatch.setattr(version_status, "UNDELIVERED_MAX", 3)
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 3
     for number in range(6):
         put(archive, f"k{number}")
@@ -183,7 +174,7 @@ def test_refused_bucket_does_not_block_other_buckets(
     an_hour_later = clock.utcnow() + timedelta(hours=1)
     monkeypatch.setattr(clock, "utcnow", lambda: an_hour_later)
     monkeypatch.setattr(clock, "now", an_hour_later.timestamp)
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
 
     assert in_west(regions, "photos") == {"p": "x"}
     assert (status_of(photos, "p"), status_of(archive, "k5")) == ("COMPLETED", "FAILED")
@@ -192,7 +183,7 @@ def test_refused_bucket_does_not_block_other_buckets(
     ]
     assert failures.blocked_links() == {}
     assert [late.rule for late in rpo_targets.missed()] == ["archive"]
-    assert [one.bucket for one in reports.of_node(WEST) if one.blocker] == ["archive"]
+    assert [one.bucket for one in lag_reports.of_node(WEST) if one.blocker] == ["archive"]
 
 
 def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settings):
@@ -227,13 +218,13 @@ def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     send()
     work()
 
-    garbage_collection.trim_log(before=clock.utcnow() + timedelta(seconds=1))
-    garbage_collection.forget_tombstones()
+    log_and_tombstone_cleanup.trim_log(before=clock.utcnow() + timedelta(seconds=1))
+    log_and_tombstone_cleanup.forget_tombstones()
 
-    assert progress.own_settled() == selectors.frontiers()
+    assert member_progress.own_settled() == selectors.frontiers()
     assert not ObjectVersion.objects.filter(bucket=photos).exists()
     assert state_of("archive").refusal
-    assert next(one.blocker for one in reports.of_node(WEST) if one.bucket == "archive")
+    assert next(one.blocker for one in lag_reports.of_node(WEST) if one.bucket == "archive")
     open_archive(regions)
     work()
     assert in_west(regions, "archive") == {"a": "x"}
@@ -344,7 +335,7 @@ def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, wes
     resending.watch()
     assert (state_of("of-carol").parked, state_of("of-carol").problem) == (0, "")
     assert rpo_targets.missed() == []
-    assert [one.blocker for one in reports.of_node(WEST)] == [""]
+    assert [one.blocker for one in lag_reports.of_node(WEST)] == [""]
 
 
 def test_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
@@ -363,7 +354,7 @@ def test_former_owners_paused_copy_job_does_not_block_failover(west, archive):
     controls.pause(CopyJob.objects.get(), author="")
     pass_archive_to_carol(archive, west)
     turns.work_on(CopyJob.objects.get(state="running"))
-    assert not reports.of_region(WEST)["archive"].is_copying
+    assert not lag_reports.of_region(WEST)["archive"].is_copying
 
 
 def test_delete_refused_by_lock_is_skipped_when_rule_is_deleted(regions, photos):

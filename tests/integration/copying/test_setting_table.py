@@ -8,17 +8,19 @@ from botocore import xform_name
 
 from replication.core import setting_table
 from replication.core.setting_table import SETTINGS, BucketSetting, Scope, Standby
-from replication.log import backfill, bucket_writes, event_log
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving import backfill
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes
 from replication.models import CopyJob, ReplicationEventRecord
-from replication.regions import rule_writes
+from replication.regions.rules import rule_writes
 from replication.repair.anti_entropy.index_queries import control_root
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as configuration
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.minio.core import bucket_settings as minio
+from rs3gw.minio.core import setting_conversion
 from rs3gw.notifications import targets
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.core import routes
@@ -308,14 +310,14 @@ def test_configuration_file_refuses_invalid_documents_in_the_plan(photos):
 
 
 def test_minio_import_sets_every_setting_that_minio_exports(photos):
-    converter = minio.Converter("photos", [], (), {"hook"})
+    converter = setting_conversion.Converter("photos", [], (), {"hook"})
     files = {
         "quota": '{"size": 2048}',
         "notification": EXAMPLES["notification"].document.replace(
             "aws:sqs:::hook", "minio:sqs::hook:webhook"
         ),
     }
-    for name in filter(handlers.EDITABLE.__contains__, minio.SETTINGS.values()):
+    for name in filter(handlers.EDITABLE.__contains__, setting_conversion.SETTINGS.values()):
         document = converter.convert(name, files.get(name, EXAMPLES[name].document).encode())
         handlers.of(name).write(get_bucket("photos"), document, author="")
         assert EXAMPLES[name].shown in summary(name)

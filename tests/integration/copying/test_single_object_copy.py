@@ -3,11 +3,11 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.log import object_writes
 from replication.log.errors import ControlError
+from replication.log.writes import object_writes
 from replication.models import CopyJob
-from replication.regions import rule_writes
 from replication.regions.copying import single_object
+from replication.regions.rules import rule_writes
 from rs3gw.storage.errors import NoSuchKey
 from tests.integration.copying.regions import WEST, texts
 

@@ -4,11 +4,12 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left, OnExit
-from replication.log import bucket_writes, object_writes
 from replication.log.errors import ObjectsLeave
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, DeleteHold, RegisterRevision
-from replication.regions import held_deletes, rule_writes
-from rs3gw.storage.core.attributes import TAGGING
+from replication.regions.delete_guard import held_deletes
+from replication.regions.rules import rule_writes
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.copying.regions import WEST, deliver, put, texts
 

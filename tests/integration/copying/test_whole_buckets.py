@@ -5,15 +5,17 @@ import json
 import pytest
 
 from replication.core.events import EventKind
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Left
 from replication.jobs import controls
-from replication.log import bucket_writes, event_log, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import ReplicationEventRecord, ReplicationRegion
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.storage.core.siblings import in_conflict
 from rs3gw.storage.models import Bucket, InlineBody, ObjectState, ObjectVersion
 from rs3gw.storage.rows import read_siblings

@@ -4,12 +4,13 @@ import pytest
 from botocore.exceptions import ClientError
 
 from cluster import conf, selectors
-from replication.log import bucket_writes, drain, lanes, large_transfers, object_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending import drain, lanes, large_transfers
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import Delivery, Lane
-from replication.regions import rule_writes
-from replication.regions.region_writes import S3Options, save_s3_region
-from replication.regions.s3_endpoints import endpoint
+from replication.regions.connections.region_writes import S3Options, save_s3_region
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints import endpoint_client
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -93,7 +94,7 @@ def node(one_shard, db, settings, monkeypatch):
     clock_shards.init_clock()
     conf.forget()
     selectors.forget()
-    endpoint._client.cache_clear()
+    endpoint_client._client.cache_clear()
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from replication.log.errors import DestinationRefused
-from replication.regions.s3_endpoints import endpoint
+from replication.regions.s3_endpoints import endpoint_client
 from tests.servers import free_port
 
 NAME = "rebind.test"
@@ -66,7 +66,7 @@ def names(monkeypatch, trap):
 
 
 def access(trap, name=NAME):
-    return endpoint.Access(
+    return endpoint_client.Access(
         endpoint=f"http://{name}:{trap.port}",
         signing_region="us-east-1",
         addressing="path",
@@ -78,18 +78,18 @@ def access(trap, name=NAME):
 def test_dns_rebinding_after_address_check_is_blocked(settings, trap, names):
     # It leads to the same place all the time. That may be sent to at the check, and not later.
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
-    client = endpoint.open_client(access(trap))
+    client = endpoint_client.open_client(access(trap))
     settings.RS3GW_LOCAL_TARGETS = []
     with pytest.raises(DestinationRefused, match="this machine itself"):
-        endpoint.ping(client, NAME, "bucket")
+        endpoint_client.ping(client, NAME, "bucket")
     assert len(names) > 1
     assert trap.heard == b""
 
 
 def test_response_cannot_redirect_requests_to_another_host(settings, trap, names):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
-    client = endpoint.open_client(access(trap, "far.test"))
+    client = endpoint_client.open_client(access(trap, "far.test"))
     with pytest.raises(DestinationRefused):
-        endpoint.ping(client, "far.test", "bucket")
+        endpoint_client.ping(client, "far.test", "bucket")
     assert trap.heard
     assert set(names) == {"far.test"}

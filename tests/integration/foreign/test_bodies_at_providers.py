@@ -5,10 +5,11 @@ import os
 
 import pytest
 
-from replication.log import bodies, bucket_writes, object_writes
+from replication.log import bodies
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
-from rs3gw.storage import blobs, capabilities, checks, s3_bodies, s3_endpoint
+from rs3gw.storage import blobs, checks, endpoint_features, s3_bodies, s3_body_client
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyStoreRefused
 from tests.integration.foreign.standins import PROVIDERS, StandIn
@@ -57,7 +58,7 @@ def kept(server):
 @pytest.mark.parametrize("name", PROVIDERS)
 def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name):
     server = keep(name)
-    monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
+    monkeypatch.setattr(s3_body_client, "PART_BYTES", 5 * MIB)
     large = os.urandom(11 * MIB)
     server.lost_answers = ["CompleteMultipartUpload"]
     entries = {data: put(key, data) for key, data in (("small", DATA), ("large", large))}
@@ -66,7 +67,7 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
         entry.sha256 or hashlib.sha256(large).hexdigest() for entry in entries.values()
     }
     assert not any(blobs.has_file(entry.sha256) for entry in entries.values())
-    assert capabilities.read(server.url).sha256 == (name != "B2")
+    assert endpoint_features.read(server.url).sha256 == (name != "B2")
     asked = server.asked.count("PutObject")
     put("next", DATA[1:])
     assert server.asked.count("PutObject") == asked + 1
@@ -77,7 +78,7 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
 @pytest.mark.parametrize("size_bytes", [300_000, 11 * MIB])
 def test_corrupt_file_is_not_uploaded(keep, monkeypatch, size_bytes):
     server = keep("B2")
-    monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
+    monkeypatch.setattr(s3_body_client, "PART_BYTES", 5 * MIB)
     data = os.urandom(size_bytes)
     sha256 = hashlib.sha256(data).hexdigest()
     rotten = blobs.incoming_directory() / "rotten"

@@ -9,8 +9,8 @@ from django.core.management import call_command
 from django.urls import reverse
 
 from replication.models import RegionTest, ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.connecting import run_region_test, verdict_of
+from replication.regions.connections import region_writes
+from replication.regions.connections.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
 
 PASSWORD = "open sesame 42"

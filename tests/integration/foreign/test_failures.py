@@ -2,11 +2,12 @@
 
 import contextlib
 
-from replication.log import links, object_writes, quorum_reads
 from replication.log.errors import ReadRefused
+from replication.log.sending import link_breakers
+from replication.log.writes import object_writes, quorum_reads
 from replication.models import Lane, PeerLink, RegionPairing, UnconfirmedKey
-from replication.regions.core.s3_endpoint import IDENTITY_NAME, Identity
-from replication.regions.s3_endpoints import unconfirmed
+from replication.regions.s3_endpoints import key_rechecks
+from replication.regions.s3_endpoints.core import IDENTITY_NAME, Identity
 from rs3gw.common import clock, hlc
 
 
@@ -17,7 +18,7 @@ def link():
 def look():
     """Let every noted key be due, and look at them."""
     UnconfirmedKey.objects.update(next_look_at=clock.utcnow())
-    return unconfirmed.recheck_due()
+    return key_rechecks.recheck_due()
 
 
 def test_wrong_credentials_stop_link_with_config_error(far):
@@ -28,7 +29,7 @@ def test_wrong_credentials_stop_link_with_config_error(far):
     assert "403" in link().reason
     assert far.waiting() == []
     far.save()
-    links.forget()
+    link_breakers.forget()
     far.send()
     assert far.read("k") == b"x"
     assert link().state == "closed"

@@ -8,12 +8,13 @@ from botocore.exceptions import ClientError
 from django.core.management import call_command
 
 from replication.jobs import controls, turns
-from replication.log import bodies, bucket_writes
+from replication.log import bodies
 from replication.log.errors import ControlError, KeyClaimed
+from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
-from replication.regions import region_writes
-from replication.regions.core.imports import Options
-from replication.regions.importing import imports, read_through
+from replication.regions.connections import region_writes
+from replication.regions.importing import import_jobs, read_through
+from replication.regions.importing.core.import_plan import Options
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.foreign.conftest import Far
@@ -37,7 +38,7 @@ def origin(node, server, request):
 
 def begin(origin, **options):
     wanted = Options(source=origin.name, **options)
-    return imports.start(bucket="here", region="far", options=wanted, author="ann")
+    return import_jobs.start(bucket="here", region="far", options=wanted, author="ann")
 
 
 def go_on(job):
@@ -115,7 +116,7 @@ def test_bucket_is_usable_during_import(origin):
 
     job = go_on(job)
     assert (job.state, job.phase) == ("running", "ready")
-    assert "finish" in imports.advice_of(job)
+    assert "finish" in import_jobs.advice_of(job)
     assert job.total_objects == job.done_objects == 6
     assert job.total_bytes == job.done_bytes == 5 + 4 * 3 + len(large)
     first = entry_of("a/ä b+c")
@@ -130,7 +131,7 @@ def test_bucket_is_usable_during_import(origin):
     origin.put("changed", b"newer")
     origin.put("added", b"added")
     origin.client.delete_object(Bucket=origin.name, Key="late")
-    imports.finish(job, author="ann")
+    import_jobs.finish(job, author="ann")
     job = go_on(job)
     assert job.state == "done"
     assert (read("changed"), read("added"), read("late")) == (b"newer", b"added", b"old")
@@ -173,7 +174,7 @@ def test_versions_are_imported_once_in_order_with_bucket_encryption(origin):
     large, tag = put_large(origin, "large")
     job = go_on(begin(origin, has_versions=True, bytes_per_second=10**9))
     assert read("k") is None
-    imports.finish(job, author="ann")
+    import_jobs.finish(job, author="ann")
     assert go_on(job).state == "done"
     assert (read("other"), read("large"), entry_of("large").etag) == (b"x", large, tag)
     assert {entry_of(key).headers.encryption["alg"] for key in ("other", "large")} == {"AES256"}
@@ -209,7 +210,7 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
     answer = admin_client.post("/api/imports/", asked, content_type="application/json")
     assert answer.status_code == 201, answer.content
     assert answer.json()["options"]["reads_through"] is True
-    job = go_on(imports.find("here"))
+    job = go_on(import_jobs.find("here"))
     assert "finish" in admin_client.get("/api/imports/here/").json()["advice"]
     [work] = [one for one in admin_client.get("/api/work/").json() if "here" in one["title"]]
     assert work["actions"] == ["finish", "pause", "cancel"]
@@ -232,7 +233,7 @@ def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
     job = begin(origin)
     for owner, is_served in (("root", True), ("bob", False)):
         bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
-        assert imports.advice_of(job).endswith("was deleted. Cancel the import.")
+        assert import_jobs.advice_of(job).endswith("was deleted. Cancel the import.")
         bucket = bucket_writes.create_bucket(name="here", owner=owner)
         read_through.forget()
         assert bool(read_through.seek(bucket, "private", is_stored=False)) == is_served

@@ -2,9 +2,9 @@
 
 import pytest
 
-from replication.regions.core.imports import Options
-from replication.regions.core.s3_endpoint import SIDECAR_KEY
-from replication.regions.importing import imports
+from replication.regions.importing import import_jobs
+from replication.regions.importing.core.import_plan import Options
+from replication.regions.s3_endpoints.core import SIDECAR_KEY
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.foreign.standins import PROVIDERS
 from tests.integration.foreign.test_import import entry_of, go_on, put_large, read
@@ -21,7 +21,9 @@ def test_bucket_is_imported_from_every_provider(connect, name):
     assert any(SIDECAR_KEY.fullmatch(key) for key in far.server.keys("photos"))
     far.name = "photos"
     large, _ = put_large(far, "large")
-    job = imports.start(bucket="here", region="far", options=Options(source="photos"), author="ann")
+    job = import_jobs.start(
+        bucket="here", region="far", options=Options(source="photos"), author="ann"
+    )
     assert (go_on(job).phase, job.causes) == ("ready", {})
     assert (read("copied"), read("crowded"), read("large")) == (b"hello", b"crowded", large)
     assert entry_of("copied").headers.metadata == {"color": "blue"}
@@ -39,9 +41,11 @@ def test_corrupt_large_download_is_fetched_again(connect):
     far.name = "photos"
     large, tag = put_large(far, "large")
     far.server.garbled = ["large"]
-    job = imports.start(bucket="here", region="far", options=Options(source="photos"), author="ann")
+    job = import_jobs.start(
+        bucket="here", region="far", options=Options(source="photos"), author="ann"
+    )
     assert go_on(job).causes == {"cannot be read there": 1}
     assert read("large") is None
-    imports.finish(job, author="ann")
+    import_jobs.finish(job, author="ann")
     assert go_on(job).state == "done"
     assert (read("large"), entry_of("large").etag) == (large, tag)

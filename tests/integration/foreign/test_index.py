@@ -7,10 +7,10 @@ import pytest
 from django.core.management import call_command
 
 from replication.core.filters import ReplicationFilter
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.core.rules import Left, OnExit
 from replication.jobs import controls, turns
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     CopyJob,
     DeleteHold,
@@ -18,11 +18,12 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import held_deletes, rule_writes
-from replication.regions.copying import walk, worker
-from replication.regions.insight import canaries
-from replication.regions.s3_endpoints import buckets, index
-from rs3gw.storage.core.attributes import TAGGING
+from replication.regions.copying import compare_and_copy, job_scheduler
+from replication.regions.delete_guard import held_deletes
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
+from replication.regions.sync_status import canaries
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ObjectVersion
 
 KEYS = ("a", "b", "c", "d")
@@ -32,7 +33,7 @@ KEYS = ("a", "b", "c", "d")
 def copied(far, settings, monkeypatch):
     """A bucket of four objects with its copy; what was written just now is compared too."""
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr(walk, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
     for key in KEYS:
         far.put(key, f"text {key}".encode())
     assert work("backfill:out").state == "done"
@@ -44,7 +45,7 @@ def asked(copied):
     """Count the requests of a kind that are sent to the server from now on."""
     region = ReplicationRegion.objects.get(name="far")
     names = []
-    client = buckets.connect(region, "x").client
+    client = endpoint_connection.connect(region, "x").client
     client.meta.events.register("before-call.s3", lambda model, **_: names.append(model.name))
     return names
 
@@ -215,8 +216,8 @@ def test_renamed_and_transformed_replicas_are_matched_to_source(copied, asked):
 
 
 def test_large_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
-    monkeypatch.setattr(index, "LISTED_MAX", 2)
-    monkeypatch.setattr(walk, "PAGE_ROWS", 3)
+    monkeypatch.setattr(listing_comparison, "LISTED_MAX", 2)
+    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 3)
     for number in range(5):
         copied.client.put_object(Bucket=copied.bucket.name, Key=f"b{number}", Body=b"theirs")
     copied.client.delete_object(Bucket=copied.bucket.name, Key="d")
@@ -242,7 +243,7 @@ def test_permanently_deleted_version_is_repaired_only_once(versioned, settings):
 
 def test_scheduled_verify_marks_region_in_sync(copied, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
-    worker.begin_comparisons()
+    job_scheduler.begin_comparisons()
     assert work("verify:far").is_equal
     copied.send()
     assert Lane.objects.filter(destination="far").exists()

@@ -4,7 +4,9 @@ import os
 
 import pytest
 
-from replication.log import bandwidth, drain, lane_counters, lanes, large_transfers, throttling
+from replication.log.sending import drain, lanes, large_transfers, throttling
+from replication.log.status import lane_counters
+from replication.log.writes import bandwidth_limits
 from replication.models import Lane
 from rs3gw.common import clock
 from tests.integration.replication.test_bandwidth import Clock
@@ -20,7 +22,7 @@ def drain_all():
 
 def test_throttled_large_body_does_not_block_small_changes(far, monkeypatch):
     drain_all()
-    bandwidth.save_limit(scope="region", name="far", bytes_per_second=50 * KIB)
+    bandwidth_limits.save_limit(scope="region", name="far", bytes_per_second=50 * KIB)
     Clock(monkeypatch)
     data = os.urandom(5 * MIB)
     far.put("large", data)

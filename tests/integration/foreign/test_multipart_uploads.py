@@ -5,9 +5,9 @@ import os
 import pytest
 from botocore.exceptions import EndpointConnectionError
 
-from replication.log import multipart_uploads
+from replication.log.writes import multipart_uploads
 from replication.models import ForeignUpload
-from replication.regions.core import s3_endpoint as core
+from replication.regions.s3_endpoints import core
 from rs3gw.storage import blobs
 from rs3gw.storage import uploads as uploads_service
 from rs3gw.storage.core.objects import ObjectHeaders

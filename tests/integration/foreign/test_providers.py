@@ -5,10 +5,10 @@ import os
 import pytest
 from django.urls import reverse
 
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.models import ReplicationRegion
-from replication.regions.connecting import run_region_test
-from rs3gw.storage import capabilities
+from replication.regions.connections.connecting import run_region_test
+from rs3gw.storage import endpoint_features
 from tests.integration.foreign.standins import PROVIDERS
 from tests.integration.foreign.test_multipart_uploads import put_in_parts
 
@@ -17,7 +17,7 @@ CROWDED = {"notes": "n" * 1945}
 
 
 def known(far):
-    return capabilities.read(far.server.url)
+    return endpoint_features.read(far.server.url)
 
 
 @pytest.mark.parametrize("name", PROVIDERS)

@@ -11,10 +11,11 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
-from replication.log import bodies, bucket_writes, object_writes
+from replication.log import bodies
 from replication.log.core.body_placement import Verdict
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
-from replication.repair.healing import scrub, walk
+from replication.repair.healing import body_checks, scrub
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.keys import BackupKey
@@ -23,7 +24,7 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
-from rs3gw.storage import blobs, body_upkeep, checks, garbage_collector, s3_bodies, s3_endpoint
+from rs3gw.storage import blobs, body_upkeep, checks, s3_bodies, s3_body_client, unused_bodies
 from rs3gw.storage.blobs import open_held
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
@@ -90,9 +91,7 @@ def read(entry, start=0, length=None):
 
 
 def sweep(hours):
-    return garbage_collector.collect(
-        now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS
-    )
+    return unused_bodies.collect(now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS)
 
 
 def incoming_files():
@@ -181,7 +180,7 @@ def test_unconfirmed_node_uses_endpoint_read_only(at_endpoint, put):
 
 
 def test_large_body_is_sent_in_parts(at_endpoint, put, monkeypatch):
-    monkeypatch.setattr(s3_endpoint, "PART_BYTES", 5 * MIB)
+    monkeypatch.setattr(s3_body_client, "PART_BYTES", 5 * MIB)
     data = os.urandom(11 * MIB + 1)
     entry = put("film", data)
     assert not blobs.file_path(entry.sha256).exists()
@@ -197,7 +196,7 @@ def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch)
 
     watch_s3(monkeypatch, before=ask)
     assert bodies.has_body(small.sha256)
-    assert walk.verdict_of(small.sha256, 5) == Verdict.KEEP
+    assert body_checks.verdict_of(small.sha256, 5) == Verdict.KEEP
     assert b"".join(open_held(small.sha256).read(1, 3)) == b"mal"
     assert read(small) == b"small"
 
@@ -206,13 +205,13 @@ def test_body_rewritten_during_sweep_survives(at_endpoint, put, monkeypatch):
     put()
     ObjectVersion.objects.all().delete()
     sweep(0)
-    really_delete, written = s3_endpoint.S3Endpoint.delete, []
+    really_delete, written = s3_body_client.S3Endpoint.delete, []
 
     def delete_late(endpoint, sha256):
         written.append(put("again"))
         really_delete(endpoint, sha256)
 
-    monkeypatch.setattr(s3_endpoint.S3Endpoint, "delete", delete_late)
+    monkeypatch.setattr(s3_body_client.S3Endpoint, "delete", delete_late)
     assert sweep(2) == 1
     assert at_endpoint.find(SHA256) is None
     assert read(written[0]) == DATA
@@ -231,8 +230,8 @@ def test_renewing_body_restarts_grace_period(at_endpoint, put):
 
 
 def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, monkeypatch):
-    monkeypatch.setattr(s3_endpoint, "READ_TIMEOUT_SECONDS", 1.0)
-    monkeypatch.setattr(s3_endpoint, "CONNECT_SECONDS", 1.0)
+    monkeypatch.setattr(s3_body_client, "READ_TIMEOUT_SECONDS", 1.0)
+    monkeypatch.setattr(s3_body_client, "CONNECT_SECONDS", 1.0)
     process_state.reset()
     entry = put("before")
     server.stop()

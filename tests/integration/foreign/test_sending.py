@@ -5,10 +5,11 @@ import secrets
 
 import pytest
 
-from replication.log import bucket_writes, object_writes, operator_actions
+from replication.log.sending import operator_actions
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import rule_writes
-from replication.regions.core.s3_endpoint import IDENTITY_NAME, parse_identity
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints.core import IDENTITY_NAME, parse_identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -150,10 +151,10 @@ def test_rule_sets_storage_class_and_destination_bucket(far):
 def sent(far):
     """Count the requests of a kind that were sent to the server."""
     from replication.models import ReplicationRegion
-    from replication.regions.s3_endpoints import buckets
+    from replication.regions.s3_endpoints import endpoint_connection
 
-    [access] = buckets.accesses_of(ReplicationRegion.objects.get(name="far"))
-    client = buckets.connect(ReplicationRegion.objects.get(name="far"), "x").client
+    [access] = endpoint_connection.accesses_of(ReplicationRegion.objects.get(name="far"))
+    client = endpoint_connection.connect(ReplicationRegion.objects.get(name="far"), "x").client
     assert access.endpoint == far.server.url
     names = []
 

@@ -5,10 +5,10 @@ import os
 import pytest
 from django.db import connection
 
-from replication.log import object_writes
+from replication.log.writes import object_writes
 from replication.models import Delivery, ForeignUpload, PeerLink
-from replication.regions import rule_writes
-from replication.regions.core import s3_endpoint as core
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints import core
 from rs3gw.common import clock
 from tests.integration.foreign.standins import Provider
 from tests.integration.foreign.test_index import verify
@@ -84,7 +84,7 @@ def test_large_and_transformed_uploads_are_verified(connect, monkeypatch, kind):
 
 def test_verify_detects_and_repairs_changed_remote_bytes(connect, settings, monkeypatch):
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr("replication.regions.copying.walk.SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr("replication.regions.copying.compare_and_copy.SECOND_LOOK_SECONDS", 0)
     far = connect("amazon")
     far.put("a", b"text a")
     far.put("b", b"text b")

@@ -7,8 +7,8 @@ import pytest
 from django.conf import settings as django_settings
 
 from cluster import transport
-from replication.log import bucket_writes, object_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import identity, process_state
 from rs3gw.storage import blobs, body_upkeep, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders

@@ -11,9 +11,10 @@ from django.core.management import CommandError, call_command
 from cluster import selectors
 from cluster.models import Node
 from replication.jobs.turns import work_on
-from replication.log import bodies, object_writes, placement
+from replication.log import bodies, body_holders
+from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
-from replication.repair.healing import report, scrub, worker
+from replication.repair.healing import body_health, healing_jobs, scrub
 from replication.repair.peer_views import holding_of
 from rs3gw.common import clock
 from rs3gw.storage import blobs, body_upkeep, file_sums, rows
@@ -48,7 +49,7 @@ def lengthen(data):
 def heal():
     """Let the worker take a few rounds."""
     for _ in range(3):
-        worker.heal_round()
+        healing_jobs.heal_round()
 
 
 @pytest.mark.parametrize("change", [cut, lengthen])
@@ -128,13 +129,13 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
     with pytest.raises(BodyLost):
         list(bodies.open_body(entry))
     heal()
-    assert report.summary().damaged == 1
-    assert report.summary().missing.bodies == 1
+    assert body_health.summary().damaged == 1
+    assert body_health.summary().missing.bodies == 1
     assert DamagedBody.objects.get().repaired_at is None
 
 
 def run_scrub():
-    job = worker.start_scrub("test")
+    job = healing_jobs.start_scrub("test")
     work_on(job)
     job.refresh_from_db()
     return job
@@ -158,13 +159,13 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
         assert b"".join(bodies.open_one(sha256, len(data), 0, len(data))) == data
         assert b"".join(bodies.open_body(entry)) == data
     assert DamagedBody.objects.filter(repaired_at__isnull=True).count() == 0
-    assert report.counts()["damaged"].bodies == 3
-    assert report.last_scrub_at() > 0
+    assert body_health.counts()["damaged"].bodies == 3
+    assert body_health.last_scrub_at() > 0
 
 
 def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
     names = sorted(put(f"{number}")[0] for number in range(4))
-    job = worker.start_scrub("test")
+    job = healing_jobs.start_scrub("test")
     HealingJob.objects.update(cursor=f"file:{names[1]}")
     seen = []
     read_file = body_upkeep.read_file
@@ -235,7 +236,7 @@ def test_console_shows_and_controls_healing_jobs(region, put, client):
     client.force_login(operator)
     region.add("node-2")
     put("a")
-    job = worker.start_walk("audit", "test", placement.current())
+    job = healing_jobs.start_walk("audit", "test", body_holders.current())
     page = client.get("/admin/replication/healingjob/").content.decode()
     assert "<progress" in page
     asked = {"action": "pause", "_selected_action": [job.pk]}
@@ -266,7 +267,7 @@ def test_leave_preview_shows_bodies_to_move(region, put, client):
     written = [put(f"{number}") for number in range(6)]
     asked = "/api/cluster/placement?node=node-1&leaving=true"
     found = client.get(asked).json()
-    own = [sha256 for sha256, _, _ in written if "node-1" in placement.holder_ids(sha256)]
+    own = [sha256 for sha256, _, _ in written if "node-1" in body_holders.holder_ids(sha256)]
     assert found["moved"]["bodies"] == found["before"]["node-1"]["bodies"] == len(own) > 0
     assert found["after"]["node-1"]["bodies"] == 0
     assert {move["giver"] for move in found["moves"]} == {"node-1"}

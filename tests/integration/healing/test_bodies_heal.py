@@ -5,12 +5,12 @@ import pytest
 from cluster.services.hooks import node_state_changed
 from replication.jobs import controls
 from replication.jobs.turns import Turn, work_on
-from replication.log import bodies, placement
+from replication.log import bodies, body_holders
 from replication.log.core.body_placement import Verdict
-from replication.log.doorbell import TASK_HEAL
 from replication.log.errors import ControlError
+from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import DropMark, HealingItem, HealingJob, JobKind, JobState
-from replication.repair.healing import leaving, transfers, walk, worker
+from replication.repair.healing import body_checks, healing_jobs, leave_handover, transfers
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, rows, uploads
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -23,7 +23,7 @@ def held_here(monkeypatch, *, others=()):
     """Let every body belong here, or only to these others."""
     names = list(others) or ["node-1", "node-2"]
     for module in (
-        "replication.repair.healing.walk",
+        "replication.repair.healing.body_checks",
         "replication.repair.healing.transfers",
         "replication.log.bodies",
     ):
@@ -31,7 +31,7 @@ def held_here(monkeypatch, *, others=()):
 
 
 def run(kind=JobKind.AUDIT):
-    job = worker.start_walk(kind, "test", placement.current())
+    job = healing_jobs.start_walk(kind, "test", body_holders.current())
     work_on(job, seconds_max=10)
     job.refresh_from_db()
     return job
@@ -170,15 +170,15 @@ def test_placement_excludes_leaving_and_long_failed_members(region, settings):
     settings.RS3GW_REBUILD_AFTER_SECONDS = 60.0
     region.add("node-2", "node-3", "node-4")
     sha256 = "0" * 64
-    assert len(placement.current().holders(sha256, 0)) == 4
+    assert len(body_holders.current().holders(sha256, 0)) == 4
     region.change("node-2", state="leaving")
     long_ago = clock.from_ms(clock.now_ms() - 61_000)
     region.change("node-3", liveness="failed", state_changed_at=long_ago)
-    assert sorted(placement.current().holders(sha256, 0)) == ["node-1", "node-4"]
-    assert placement.current().given_up == ("node-3",)
+    assert sorted(body_holders.current().holders(sha256, 0)) == ["node-1", "node-4"]
+    assert body_holders.current().given_up == ("node-3",)
     region.change("node-4", liveness="failed", state_changed_at=long_ago)
-    assert placement.current().given_up == ()
-    assert "possible partition" in placement.current().withheld
+    assert body_holders.current().given_up == ()
+    assert "possible partition" in body_holders.current().withheld
 
 
 def test_leaving_node_transfers_its_bodies_first(region, put):
@@ -186,7 +186,7 @@ def test_leaving_node_transfers_its_bodies_first(region, put):
     written = [put(f"{number}") for number in range(5)]
     region.change("node-1", state="leaving")
     seen = []
-    leaving.copy_out(Progress(seen))
+    leave_handover.copy_out(Progress(seen))
     for sha256, data, _ in written:
         assert sum(member.bodies.get(sha256) == data for member in others) == 2
     assert seen[-1] == (5, 5)
@@ -194,38 +194,38 @@ def test_leaving_node_transfers_its_bodies_first(region, put):
 
 
 def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypatch):
-    monkeypatch.setattr(leaving, "STALL_SECONDS_MAX", 0.5)
-    monkeypatch.setattr(leaving, "RETRY_SECONDS", 0.05)
+    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.5)
+    monkeypatch.setattr(leave_handover, "RETRY_SECONDS", 0.05)
     (other, *_) = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     other.is_down = True
     region.change("node-1", state="leaving")
     with pytest.raises(ControlError, match=r"0 of 1 are done.*leave again"):
-        leaving.copy_out(Progress([]))
+        leave_handover.copy_out(Progress([]))
     other.is_down = False
-    leaving.copy_out(Progress([]))
+    leave_handover.copy_out(Progress([]))
     assert other.bodies[sha256] == data
 
 
 def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
-    monkeypatch.setattr(leaving, "STALL_SECONDS_MAX", 0.2)
-    monkeypatch.setattr(leaving, "RETRY_SECONDS", 0.05)
+    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.2)
+    monkeypatch.setattr(leave_handover, "RETRY_SECONDS", 0.05)
     region.add("node-2", "node-3")
     put("a")
     region.change("node-1", state="leaving")
     for node_id in ("node-2", "node-3"):
         region.change(node_id, liveness="suspect")
     with pytest.raises(ControlError, match=r"on 0 of the 2 nodes"):
-        leaving.copy_out(Progress([]))
+        leave_handover.copy_out(Progress([]))
 
 
 def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
     others = region.add("node-2", "node-3", "node-4")
     sha256, data, _ = put("a")
     region.change("node-1", state="leaving")
-    first = next(m for m in others if m.node_id == placement.holder_ids(sha256)[0])
+    first = next(m for m in others if m.node_id == body_holders.holder_ids(sha256)[0])
     region.change(first.node_id, liveness="suspect")
-    leaving.copy_out(Progress([]))
+    leave_handover.copy_out(Progress([]))
     assert {m.node_id for m in others if sha256 in m.bodies} == {
         m.node_id for m in others if m is not first
     }
@@ -233,7 +233,7 @@ def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
 
 def test_read_skips_recently_failed_holder(region, put, monkeypatch):
     held_here(monkeypatch, others=["node-2", "node-3"])
-    monkeypatch.setattr("replication.log.placement.holder_ids", lambda _: ["node-2", "node-3"])
+    monkeypatch.setattr("replication.log.body_holders.holder_ids", lambda _: ["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, entry = put("a")
     lose(sha256)
@@ -262,12 +262,12 @@ def test_body_is_lost_only_when_every_member_reports_it_missing(region, put):
 def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
     for number in range(3):
         put(f"{number}")
-    walk_rows, walk.PAGE_ROWS = walk.PAGE_ROWS, 1
+    walk_rows, body_checks.PAGE_ROWS = body_checks.PAGE_ROWS, 1
     try:
-        job = worker.start_walk(JobKind.AUDIT, "test", placement.current())
+        job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current())
         turn = Turn.take(job)
         assert Turn.take(job) is None
-        assert walk._check_page(turn, is_urgent=False)
+        assert body_checks._check_page(turn, is_urgent=False)
         controls.pause(job, author="olga")
         turn.save()
         assert not turn.should_continue()
@@ -283,29 +283,29 @@ def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
         with pytest.raises(ControlError, match="done"):
             controls.cancel(job, author="olga")
     finally:
-        walk.PAGE_ROWS = walk_rows
+        body_checks.PAGE_ROWS = walk_rows
 
 
 def test_healing_starts_automatically_and_on_membership_change(region, put, settings):
     for _ in range(2):
-        worker.heal_round()
+        healing_jobs.heal_round()
     assert [job.reason for job in HealingJob.objects.all()] == ["first check of all objects"]
     region.add("node-2")
     for _ in range(3):
-        worker.heal_round()
+        healing_jobs.heal_round()
     reasons = [job.reason for job in HealingJob.objects.order_by("id")]
     assert reasons[1:] == ["the nodes that store objects have changed"]
-    assert walk.verdict_of(blobs.EMPTY_SHA256, 0) == Verdict.KEEP
+    assert body_checks.verdict_of(blobs.EMPTY_SHA256, 0) == Verdict.KEEP
 
 
 def test_heal_round_returns_whether_to_continue_immediately(region, put):
     put("a")
     region.add("node-2")
-    worker.heal_round()
-    assert not worker.heal_round()
+    healing_jobs.heal_round()
+    assert not healing_jobs.heal_round()
     region.add("node-3")
-    assert worker.heal_round()
-    job = worker.start_walk(JobKind.AUDIT, "test", placement.current())
+    assert healing_jobs.heal_round()
+    job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current())
     assert work_on(job, seconds_max=0)
     assert not work_on(job)
 
@@ -328,7 +328,9 @@ def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
 
 def test_joining_triggers_healing_task(region, monkeypatch):
     called = []
-    monkeypatch.setattr(worker.current_app, "send_task", lambda name, **_: called.append(name))
+    monkeypatch.setattr(
+        healing_jobs.current_app, "send_task", lambda name, **_: called.append(name)
+    )
     own = identity.load().node_id
     for node_id, new in (("node-2", "active"), (own, "joining")):
         node_state_changed(node_id, new)

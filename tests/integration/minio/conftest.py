@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from replication.regions.importing import imports, read_through
+from replication.regions.importing import import_jobs, read_through
 from rs3gw.minio import services
 from rs3gw.minio.import_request import Order
 from tests.crash.client import SECRET_KEY
@@ -53,10 +53,10 @@ class Move:
         return {f"{item.kind} {item.name}": item for item in report.items}
 
     def copy(self):
-        return go_on(imports.find(self.bucket))
+        return go_on(import_jobs.find(self.bucket))
 
     def finish(self):
-        imports.finish(imports.find(self.bucket), author="")
+        import_jobs.finish(import_jobs.find(self.bucket), author="")
         job = self.copy()
         read_through.forget()
         assert job.state == "done"

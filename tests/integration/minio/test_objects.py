@@ -7,8 +7,8 @@ import pytest
 from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
-from replication.regions.importing import minio_admin_api, source
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions.connections.region_writes import S3Options, save_s3_region
+from replication.regions.importing import minio_admin_api, source_bucket
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.run import Position, Walk
 from rs3gw.s3.views import endpoint
@@ -33,7 +33,7 @@ def ids(s3, move, key):
 
 
 def test_versions_keep_ids_dates_order_tags_and_encryption(move, monkeypatch):
-    monkeypatch.setattr(source, "LISTED_MAX", 3)
+    monkeypatch.setattr(source_bucket, "LISTED_MAX", 3)
     move.mc(f"mb {move.path}")
     backdated(move, "dated")
     move.put("many")

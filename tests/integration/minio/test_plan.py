@@ -13,11 +13,11 @@ from replication.models import Register, RegisterRevision
 from replication.regions.importing import minio_admin_api
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.minio.core.bucket_settings import Converter
+from rs3gw.minio.core.setting_conversion import Converter
 from rs3gw.notifications import targets
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.storage import selectors
 from tests.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views
@@ -168,7 +168,7 @@ def test_second_import_keeps_local_changes(move):
 
 def test_name_collisions_do_not_grant_existing_permissions(move):
     client_of_views().create_bucket(Bucket=move.bucket)
-    policies.put_policy("readonly", EVERYTHING)
+    groups_and_policies.put_policy("readonly", EVERYTHING)
     users.create_user(user_id="bob")
 
     items = move.start(with_root_key=False)

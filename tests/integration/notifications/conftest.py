@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
 from rs3gw.common import identity
 from rs3gw.notifications import targets
 from rs3gw.storage import clock_shards

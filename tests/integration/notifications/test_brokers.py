@@ -10,7 +10,7 @@ import redis
 
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.delivery import take_turn
-from rs3gw.server.devcluster import certificates
+from rs3gw.server.devcluster import dev_authority
 from tests.servers import NatsServer, RabbitServer, RedisServer, free_port
 from tests.webhooks import rule, subscribe
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.needs("nats-server", "rabbitmq", "redis-server")
 
 @pytest.fixture
 def tls(tmp_path):
-    return certificates.make(tmp_path)
+    return dev_authority.make(tmp_path)
 
 
 @pytest.fixture

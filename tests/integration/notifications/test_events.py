@@ -8,9 +8,9 @@ from botocore.exceptions import ClientError
 
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
-from rs3gw.console import metrics
+from rs3gw.monitoring import prometheus_metrics
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.targets import BadTarget
+from rs3gw.notifications.core.target_settings import BadTarget
 from rs3gw.notifications.delivery import take_turn
 from rs3gw.s3 import tasks
 from rs3gw.s3.accounts import access_keys, users
@@ -147,7 +147,7 @@ def test_failing_target_is_reported_and_its_queue_is_bounded(one_shard, s3, hook
     put(s3, *"abcde")
     take_turn("hook")
     assert {("notification_fails", "hook"), ("notification_drops", "hook")} <= {*measuring.take()}
-    page = metrics.page().decode()
+    page = prometheus_metrics.page().decode()
     for name, value in {"waiting": 3, "failing": 1, "dropped_total": 2}.items():
         assert f'rs3gw_notifications_{name}{{target="hook"}} {value}.0' in page
     targets.skip(targets.get("hook"))

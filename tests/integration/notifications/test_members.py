@@ -12,13 +12,14 @@ from cluster import conf, selectors
 from cluster.errors import PeerUnreachable
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_writes, event_log, registers
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log, registers
 from replication.log.core.envelope import Batch
-from replication.log.direct_push import pusher
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.writes import bucket_writes
+from replication.log.writes.quorum_writes import pusher
 from replication.models import MemberFrontier, ReplicationEventRecord
 from rs3gw.common import clock, hlc, identity
-from rs3gw.notifications import capture, delivery, peers, queue, recovery, status, targets
+from rs3gw.notifications import capture, delivery, queue, queue_sync, recovery, status, targets
 from rs3gw.notifications.core import holding
 from rs3gw.notifications.core.holding import Hold
 from rs3gw.storage import selectors as stored
@@ -131,7 +132,7 @@ def add_member(s3, hook, settings, monkeypatch):
     monkeypatch.setattr(delivery, "REST_SECONDS", 0.01)
     peers_answer(
         monkeypatch,
-        peers.QUEUE.path,
+        queue_sync.QUEUE.path,
         lambda _: {"sending": False, "head": hook.member_head, "done": {}},
     )
 
@@ -191,7 +192,7 @@ def test_failed_member_delays_no_event(s3, hook, add_member):
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     selectors.forget()
     with pytest.MonkeyPatch.context() as patch:
-        peers_answer(patch, peers.QUEUE.path, _refuse_connection)
+        peers_answer(patch, queue_sync.QUEUE.path, _refuse_connection)
         assert delivered_keys(hook) == ["a"]
     assert status.of_all()[0].sent_early == 0
 

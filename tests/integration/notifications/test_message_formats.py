@@ -6,12 +6,13 @@ import pytest
 from aws_lambda_powertools.utilities.parser.models import S3Model
 
 from cluster import selectors as cluster
-from replication.log import object_writes, registers
+from replication.log import registers
+from replication.log.writes import object_writes
 from rs3gw.config import services as config
 from rs3gw.notifications import targets
-from rs3gw.notifications.core.messages import Facts, event_message
-from rs3gw.notifications.core.rules import EVENTS
-from rs3gw.notifications.core.targets import BadTarget
+from rs3gw.notifications.core.event_filters import EVENTS
+from rs3gw.notifications.core.event_messages import Facts, event_message
+from rs3gw.notifications.core.target_settings import BadTarget
 from rs3gw.notifications.delivery import take_turn
 from rs3gw.s3 import tasks
 from rs3gw.storage import selectors

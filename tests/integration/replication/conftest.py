@@ -5,11 +5,11 @@ import pytest
 from cluster import selectors
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_writes, object_writes
-from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
-from replication.log.doorbell import Doorbell
-from replication.log.transport import bucket_records
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import MemberFrontier
 from rs3gw.common import clock, hlc, identity, process_state
 from rs3gw.common.vector_clock import VectorClock

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.db import OperationalError
 
-from replication.log import lanes
+from replication.log.sending import lanes
 from replication.models import DestinationKind, Lane
 from replication.tasks import sweep
 from rs3gw.common import clock, identity, process_state

@@ -17,10 +17,13 @@ from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log import backfill, bodies, bucket_writes, entries, object_writes, progress
+from replication.log import bodies, entries
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
-from replication.log.selectors import frontiers
+from replication.log.receiving import backfill
+from replication.log.status import member_progress
+from replication.log.status.selectors import frontiers
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     AppliedActor,
     Comparison,
@@ -30,13 +33,19 @@ from replication.models import (
     Register,
     RegisterRevision,
 )
-from replication.regions.core.rewriting import withdrawal
-from replication.repair.anti_entropy import compare, comparisons, gaps, index_queries, index_sums
+from replication.regions.transforms.core.event_rewriting import withdrawal
+from replication.repair.anti_entropy import (
+    comparison_jobs,
+    gaps,
+    index_comparison,
+    index_queries,
+    index_sums,
+)
 from replication.repair.healing import scrub
-from replication.repair.healing.worker import start_scrub
+from replication.repair.healing.healing_jobs import start_scrub
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, clock_shards, selectors
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.placing import placed
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
@@ -57,7 +66,7 @@ def node(db, settings, monkeypatch):
     identity.ensure()
     clock_shards.init_clock()
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr(compare, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(index_comparison, "SECOND_LOOK_SECONDS", 0)
 
 
 class PeerState:
@@ -144,7 +153,9 @@ def add_rows(count, step):
 
 def run_comparison(peer, repairs_max=1000, **options):
     job = Comparison(peer="east-2", state="done", **options)
-    compare.compare_with(cluster_selectors.member("east-2"), job, repairs_max, lambda: None)
+    index_comparison.compare_with(
+        cluster_selectors.member("east-2"), job, repairs_max, lambda: None
+    )
     return job
 
 
@@ -201,7 +212,7 @@ def test_comparison_reads_only_entries_near_a_difference(bucket, peer):
 
 
 def test_key_differing_in_several_spans_is_counted_once(bucket, peer, monkeypatch):
-    monkeypatch.setattr(compare, "RANGES_MAX", 1)
+    monkeypatch.setattr(index_comparison, "RANGES_MAX", 1)
     add_rows(3, step=200_000)
     peer.rows = capture()
     for number in range(3):
@@ -239,7 +250,7 @@ def test_large_index_is_recounted_incrementally(bucket, peer, monkeypatch, by_sc
 
 def test_comparison_fails_while_index_sums_are_incomplete(bucket, peer, monkeypatch):
     monkeypatch.setattr(index_sums, "TURN_SECONDS", 0)
-    monkeypatch.setattr(compare, "SUMS_WAIT_SECONDS_MAX", 0)
+    monkeypatch.setattr(index_comparison, "SUMS_WAIT_SECONDS_MAX", 0)
     with pytest.raises(ControlError, match="This node is still computing the sums"):
         run_comparison(peer)
 
@@ -289,49 +300,49 @@ def test_key_arriving_between_two_passes_counts_as_in_flight(bucket, peer, monke
     lost = list(ObjectVersion.objects.filter(key="k3"))
     ObjectVersion.objects.filter(key="k3").delete()
     arriving = {**vars(clock), "sleep": lambda _: ObjectVersion.objects.bulk_create(lost)}
-    monkeypatch.setattr(compare, "clock", SimpleNamespace(**arriving))
+    monkeypatch.setattr(index_comparison, "clock", SimpleNamespace(**arriving))
     report = run_comparison(peer)
     assert report.is_equal
     assert report.keys_in_flight == 1
 
 
 def test_comparison_job_can_be_cancelled_and_started_again(bucket, peer):
-    [run] = comparisons.start(author="olga")
+    [run] = comparison_jobs.start(author="olga")
     controls.cancel(run, author="olga")
-    comparisons.work()
+    comparison_jobs.work()
     run.refresh_from_db()
     assert (run.state, run.started_at) == ("cancelled", None)
-    [second] = comparisons.start(peer="east-2", author="olga")
-    comparisons.work()
+    [second] = comparison_jobs.start(peer="east-2", author="olga")
+    comparison_jobs.work()
     second.refresh_from_db()
     assert (second.state, second.is_equal, second.total) == ("done", True, 1)
     with pytest.raises(ControlError):
-        comparisons.start(peer="nobody", author="olga")
+        comparison_jobs.start(peer="nobody", author="olga")
 
 
 def test_paused_comparison_stops_before_next_step_and_can_resume(bucket, peer, monkeypatch):
-    [run] = comparisons.start(author="olga")
+    [run] = comparison_jobs.start(author="olga")
     answer = index_queries.answer
 
     def pause_meanwhile(*args):
         controls.pause(Comparison.objects.get(), author="olga")
-        assert comparisons.why_tombstones_stay() == "indexes are being compared"
+        assert comparison_jobs.why_tombstones_stay() == "indexes are being compared"
         return answer(*args)
 
     with monkeypatch.context() as patched:
         patched.setattr(index_queries, "answer", pause_meanwhile)
-        comparisons.work()
+        comparison_jobs.work()
     run.refresh_from_db()
-    assert (run.state, run.done, comparisons.why_tombstones_stay()) == ("paused", 0, "")
+    assert (run.state, run.done, comparison_jobs.why_tombstones_stay()) == ("paused", 0, "")
     controls.resume(run, author="olga")
-    comparisons.work()
+    comparison_jobs.work()
     run.refresh_from_db()
     assert (run.state, run.is_equal) == ("done", True)
 
 
 def test_comparison_with_removed_node_fails(bucket, peer):
     run = Comparison.objects.create(peer="gone", created_at=clock.utcnow())
-    comparisons.work()
+    comparison_jobs.work()
     run.refresh_from_db()
     assert run.state == "failed"
     assert run.last_error == "gone is not another node of this region any more."
@@ -454,10 +465,10 @@ def test_fetched_entries_include_inline_bodies(bucket):
 
 
 def test_tombstones_are_kept_during_comparison(bucket, peer):
-    assert comparisons.why_tombstones_stay() == ""
-    [run] = comparisons.start(author="olga")
+    assert comparison_jobs.why_tombstones_stay() == ""
+    [run] = comparison_jobs.start(author="olga")
     turn = Turn.take(run)
-    assert comparisons.why_tombstones_stay() == "indexes are being compared"
-    assert progress.why_tombstones_stay() == "indexes are being compared"
+    assert comparison_jobs.why_tombstones_stay() == "indexes are being compared"
+    assert member_progress.why_tombstones_stay() == "indexes are being compared"
     turn.release()
-    assert comparisons.why_tombstones_stay() == ""
+    assert comparison_jobs.why_tombstones_stay() == ""

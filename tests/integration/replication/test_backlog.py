@@ -5,11 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication.log import backlog, bucket_writes, peer_views
+from replication.log import peer_views
 from replication.log.core.backpressure import Backlog
 from replication.log.core.envelope import Batch, encode_batch
-from replication.log.doorbell import Doorbell
 from replication.log.errors import BacklogTooLong, ControlError
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, member_backlog
 from replication.models import Lane
 from rs3gw import common
 from rs3gw.common import identity
@@ -39,7 +40,7 @@ def bucket(db):
 
 
 def set_backlog(monkeypatch, **fields):
-    monkeypatch.setattr(backlog, "current", lambda: Backlog(**fields))
+    monkeypatch.setattr(member_backlog, "current", lambda: Backlog(**fields))
 
 
 def test_backlog_is_that_of_slowest_member(bucket):
@@ -49,18 +50,18 @@ def test_backlog_is_that_of_slowest_member(bucket):
             destination_kind="member", destination="node-3", shard=shard, cursor=10**6
         )
         Lane.objects.create(destination_kind="region", destination="west", shard=shard)
-    found = backlog.read()
+    found = member_backlog.read()
     assert found.events >= 1
     assert 0 <= found.age_seconds < 60
     Lane.objects.filter(destination="node-2").update(cursor=10**6)
-    assert backlog.read() == Backlog()
+    assert member_backlog.read() == Backlog()
 
 
 def test_backlog_is_queried_at_most_once_a_second(django_assert_num_queries):
-    backlog.current()
+    member_backlog.current()
     with django_assert_num_queries(0):
         for _ in range(100):
-            backlog.current()
+            member_backlog.current()
 
 
 def test_write_reports_lag_and_proceeds_by_default(bucket, monkeypatch):

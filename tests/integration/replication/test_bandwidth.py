@@ -6,14 +6,17 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.rules import PriorityClass
-from replication.log import bandwidth, lane_counters, throttling
-from replication.log.core.traffic_classes import Bound, Traffic
+from replication.log.core.bandwidth_shares import Bound, Traffic
 from replication.log.errors import ControlError
-from replication.log.throttling import Meter
+from replication.log.sending import throttling
+from replication.log.sending.throttling import Meter
+from replication.log.status import lane_counters
+from replication.log.writes import bandwidth_limits
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, Lane, LaneState
-from replication.regions import region_writes, rule_writes
-from replication.regions.copying import sending as job_sending
+from replication.regions.connections import region_writes
+from replication.regions.copying import job_sender
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.environment.broker_url import PIPES, redis_program
 
@@ -61,9 +64,9 @@ def test_lowest_bandwidth_limit_applies(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=300 * KIB)
     Clock(monkeypatch)
     assert seconds_for(lane, wanted, 3000 * KIB) == pytest.approx(10, rel=0.03)
-    bandwidth.save_limit(scope="bucket", name="photos", bytes_per_second=200 * KIB)
+    bandwidth_limits.save_limit(scope="bucket", name="photos", bytes_per_second=200 * KIB)
     assert seconds_for(lane, wanted, 2000 * KIB) == pytest.approx(10, rel=0.03)
-    bandwidth.save_limit(scope="region", name="eu", bytes_per_second=100 * KIB)
+    bandwidth_limits.save_limit(scope="region", name="eu", bytes_per_second=100 * KIB)
     assert seconds_for(lane, wanted, 1000 * KIB) == pytest.approx(10, rel=0.03)
     AdvancedReplicationManager().set_bandwidth_limit(50 * KIB)
     assert seconds_for(lane, wanted, 500 * KIB) == pytest.approx(10, rel=0.03)
@@ -79,13 +82,13 @@ def test_traffic_to_members_is_not_limited(lane, monkeypatch):
 def test_lifted_limit_applies_again_after_expiry(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=100 * KIB)
     time = Clock(monkeypatch)
-    bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
+    bandwidth_limits.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
     assert throttling.rule_limits(wanted) == ()
     assert seconds_for(lane, wanted, 1000 * KIB) == 0
     time.now += 61
     assert throttling.rule_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
-    bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
-    bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=0)
+    bandwidth_limits.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
+    bandwidth_limits.lift_limit(scope="rule", name="photos-to-eu", seconds=0)
     assert throttling.rule_limits(wanted) != ()
 
 
@@ -111,7 +114,7 @@ def test_transfer_throttled_too_long_is_halted(lane, rule, monkeypatch):
 )
 def test_invalid_limit_is_rejected(lane, asked, why):
     with pytest.raises(ControlError, match=why):
-        bandwidth.save_limit(**{"scope": "node", "bytes_per_second": 2048, **asked})
+        bandwidth_limits.save_limit(**{"scope": "node", "bytes_per_second": 2048, **asked})
     assert not BandwidthLimit.objects.exists()
 
 
@@ -131,7 +134,7 @@ def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch
 
     job = SimpleNamespace(region="eu")
     turn = SimpleNamespace(job=job, is_over=lambda: False)
-    assert job_sending._within_limits(turn, SimpleNamespace(send=send), []) == (KIB, [])
+    assert job_sender._within_limits(turn, SimpleNamespace(send=send), []) == (KIB, [])
 
 
 def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_path):

@@ -3,11 +3,14 @@
 import pytest
 
 from cluster import transport as cluster_transport
-from replication.log import drain, event_log, lanes, throttling
+from replication.log import event_log
+from replication.log.core.batch_size_and_backoff import Window
 from replication.log.core.envelope import ItemResult
-from replication.log.core.pacing import Window
+from replication.log.sending import drain, lanes, throttling
 from replication.models import Delivery, Lane
-from replication.regions import region_writes, routing, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from replication.regions.sending import region_routes
 
 pytestmark = pytest.mark.usefixtures("one_shard")
 BATCH_EVENTS, WHOLE_BATCH_EVENTS = 2, 500
@@ -46,7 +49,7 @@ class Member:
 @pytest.fixture
 def member(region, bucket, monkeypatch):
     made = Member()
-    monkeypatch.setattr(routing, "connect_to", lambda _: made)
+    monkeypatch.setattr(region_routes, "connect_to", lambda _: made)
     share = BATCH_EVENTS / WHOLE_BATCH_EVENTS
     monkeypatch.setattr(drain.deliveries, "window", lambda _: Window(share=share))
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)

@@ -8,11 +8,11 @@ from django.db import transaction
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_state, registers
-from replication.log.bucket_writes import get_bucket_setting
 from replication.log.entries import event_entry
+from replication.log.writes.bucket_writes import get_bucket_setting
 from replication.models import AppliedActor
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import buckets, versions
+from rs3gw.storage import bucket_rows, versions
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
@@ -223,7 +223,7 @@ def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
     delete([LOW], A, 2, 30, {A: 1})()
     bucket = Bucket.objects.get()
     assert bucket.state == "delete_conflict"
-    buckets.purge_versions(bucket, VectorClock({B: 1}))
+    bucket_rows.purge_versions(bucket, VectorClock({B: 1}))
     bucket_state.settle("photos")
     assert Bucket.objects.get().state == "deleted"
 
@@ -232,7 +232,7 @@ def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
 def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     create(LOW, A, 1, 10)()
     tombstone = VectorClock({B: 2})
-    monkeypatch.setattr(buckets, "bucket_histories", lambda bucket: [tombstone])
+    monkeypatch.setattr(bucket_rows, "bucket_histories", lambda bucket: [tombstone])
     members = [SimpleNamespace(actor=B)]
     monkeypatch.setattr(bucket_state.cluster_selectors, "members", lambda: members)
     assert bucket_state.context_of_delete(Bucket.objects.get()) is None

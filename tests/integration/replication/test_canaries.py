@@ -6,12 +6,12 @@ import pytest
 
 from cluster import transport as cluster_transport
 from cluster.request_signing import body_sha256
-from replication.log import lanes, routes
 from replication.log.senders import Route
-from replication.log.transport import PeerSender
+from replication.log.sending import lane_routes, lanes
+from replication.log.sending.event_transport import PeerSender
 from replication.models import Comparison, JobState, LinkCanary
-from replication.regions.core.canaries import Evidence, Limits, judge
-from replication.regions.insight import canaries
+from replication.regions.sync_status import canaries
+from replication.regions.sync_status.core.in_sync import Evidence, Limits, judge
 from rs3gw.common import clock
 from tests.integration.cluster.test_peer_views import PeerCaller
 
@@ -36,7 +36,7 @@ def member(region, monkeypatch):
 
     def answer(client):
         route = Route(connect=lambda: PeerSender(client), select=lambda entry: None)
-        monkeypatch.setattr(routes, "route_of", lambda lane: route)
+        monkeypatch.setattr(lane_routes, "route_of", lambda lane: route)
 
     return answer
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from replication.log import bucket_writes
-from replication.log.core.consistency import make
+from replication.log.core.consistency_levels import make
 from replication.log.errors import ReadRefused
+from replication.log.writes import bucket_writes
 from replication.repair import catch_up, read_repair
 from rs3gw.common import clock
 from tests.answers import members_answer

@@ -8,14 +8,16 @@ from django.core.management import CommandError, call_command
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
-from replication.log import bodies, bucket_writes, event_log
+from replication.log import bodies, event_log
 from replication.log.entries import event_entry
 from replication.log.errors import ControlError, StaleEdit
+from replication.log.writes import bucket_writes
 from replication.manager import AdvancedReplicationManager
-from replication.regions import applied_registers, conflicts
+from replication.regions import applied_registers
+from replication.regions.conflicts import resolving
 from rs3gw.common import clock
 from rs3gw.storage import selectors, versions
-from rs3gw.storage.core.resolution import BadStrategy
+from rs3gw.storage.core.conflict_winner import BadStrategy
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState
 
 MERGE = "vector_clock_merge"
@@ -53,15 +55,15 @@ def last_event():
 
 
 def test_conflict_strategy_is_a_replicated_bucket_setting(region, bucket):
-    conflicts.save_strategy(bucket=bucket, kind="custom", resolver="largest; newest", author="anna")
+    resolving.save_strategy(bucket=bucket, kind="custom", resolver="largest; newest", author="anna")
     event = last_event()
     assert (event.kind, event.payload["name"]) == (
         EventKind.PUT_BUCKET_SETTING,
         "conflict_resolution",
     )
     assert fresh(bucket).resolution == event.payload["text"]
-    assert conflicts.get_strategy(fresh(bucket)).resolver == "largest; newest"
-    conflicts.save_strategy(bucket=fresh(bucket), kind="last_write_wins")
+    assert resolving.get_strategy(fresh(bucket)).resolver == "largest; newest"
+    resolving.save_strategy(bucket=fresh(bucket), kind="last_write_wins")
     assert last_event().kind == EventKind.DELETE_BUCKET_SETTING
     assert fresh(bucket).resolution == ""
 
@@ -73,7 +75,7 @@ def test_replication_manager_sets_conflict_strategy(region, bucket):
         source_region=regions[0], destination_regions=(regions[1],), conflict_resolution=MERGE
     )
     AdvancedReplicationManager().set_bucket_config(bucket.name, config)
-    assert str(conflicts.get_strategy(fresh(bucket)).kind) == MERGE
+    assert str(resolving.get_strategy(fresh(bucket)).kind) == MERGE
     with pytest.raises(BadStrategy):
         wrong = BucketReplicationConfig(
             source_region=regions[0], destination_regions=(regions[1],), conflict_resolver="oldest"
@@ -83,10 +85,10 @@ def test_replication_manager_sets_conflict_strategy(region, bucket):
 
 def test_strategy_rollout_lists_done_and_waiting_nodes(region, bucket):
     region.add("node-2", 4096)
-    conflicts.save_strategy(bucket=bucket, kind=MERGE)
-    assert conflicts.get_rollout(fresh(bucket)).done == ()
+    resolving.save_strategy(bucket=bucket, kind=MERGE)
+    assert resolving.get_rollout(fresh(bucket)).done == ()
     versions.apply_strategies()
-    found = conflicts.get_rollout(fresh(bucket))
+    found = resolving.get_rollout(fresh(bucket))
     assert (found.done, found.waiting) == (("node-1",), ("node-2",))
     assert str(found) == "in effect on 1 of 2 nodes; not yet on node-2"
 
@@ -94,8 +96,8 @@ def test_strategy_rollout_lists_done_and_waiting_nodes(region, bucket):
 def test_keeping_a_version_resolves_conflict_and_replicates_decision(bucket, conflict):
     record = conflict()
     assert body_of(bucket, "k") == b""
-    mine = conflicts.choose_value(record, "oldest")
-    kept = conflicts.keep_value(record=record, value=mine, author="anna")
+    mine = resolving.choose_value(record, "oldest")
+    kept = resolving.keep_value(record=record, value=mine, author="anna")
     assert body_of(bucket, "k") == b"mine"
     event = last_event()
     assert event.payload["settles"]["by"] == "anna"
@@ -110,33 +112,33 @@ def test_losing_version_can_be_restored_later(region, bucket, conflict):
     region.put(bucket, "k", "a later write")
     record.refresh_from_db()
     assert (record.state, record.is_standing) == (ConflictState.AUTO, False)
-    conflicts.keep_value(
-        record=record, value=conflicts.choose_value(record, "oldest"), author="anna"
+    resolving.keep_value(
+        record=record, value=resolving.choose_value(record, "oldest"), author="anna"
     )
     assert body_of(bucket, "k") == b"mine"
 
 
 def test_conflict_can_be_resolved_by_keeping_both_versions(bucket, conflict):
     record = conflict()
-    shown = conflicts.choose_value(record, "newest")
-    conflicts.keep_value(record=record, value=shown, others_to="k (mine)", author="anna")
+    shown = resolving.choose_value(record, "newest")
+    resolving.keep_value(record=record, value=shown, others_to="k (mine)", author="anna")
     assert (body_of(bucket, "k"), body_of(bucket, "k (mine)")) == (b"", b"mine")
     other = conflict("other")
     with pytest.raises(ControlError, match="already exists"):
-        conflicts.keep_value(record=other, value=other.values.first(), others_to="k", author="a")
+        resolving.keep_value(record=other, value=other.values.first(), others_to="k", author="a")
     assert ConflictRecord.objects.get(pk=other.pk).is_standing
 
 
 def test_delete_conflict_can_be_resolved_either_way(bucket, conflict):
     record = conflict(is_delete=True)
     assert body_of(bucket, "k") is None
-    conflicts.keep_value(
-        record=record, value=conflicts.choose_value(record, "oldest"), author="anna"
+    resolving.keep_value(
+        record=record, value=resolving.choose_value(record, "oldest"), author="anna"
     )
     assert body_of(bucket, "k") == b"mine"
     again = conflict("gone", is_delete=True)
     delete = again.values.last()
-    conflicts.keep_value(record=again, value=delete, author="anna")
+    resolving.keep_value(record=again, value=delete, author="anna")
     assert body_of(bucket, "gone") is None
     assert ConflictRecord.objects.get(pk=again.pk).state == ConflictState.RESOLVED
 
@@ -145,16 +147,16 @@ def test_decision_on_superseded_conflict_is_rejected_as_stale(region, bucket, co
     record = conflict()
     region.put(bucket, "k", "a later write")
     with pytest.raises(StaleEdit):
-        conflicts.keep_value(record=record, value=record.values.first(), author="anna")
+        resolving.keep_value(record=record, value=record.values.first(), author="anna")
     assert body_of(bucket, "k") == b"a later write"
 
 
 def test_bulk_resolution_respects_limit(bucket, conflict):
-    conflicts.save_strategy(bucket=bucket, kind=MERGE)
+    resolving.save_strategy(bucket=bucket, kind=MERGE)
     for number in range(4):
         conflict(f"a/{number}")
     conflict("b")
-    found = conflicts.settle_many(
+    found = resolving.settle_many(
         bucket=fresh(bucket), prefix="a/", rule="largest", limit=3, author="anna"
     )
     assert (found.done, found.failed, found.has_more) == (3, (), True)
@@ -182,10 +184,10 @@ def test_conflicts_command_lists_shows_and_resolves(bucket, conflict, capsys):
 
 
 def test_removing_bucket_deletes_its_conflict_records(region, bucket, conflict):
-    from replication.repair import garbage_collection
+    from replication.repair import log_and_tombstone_cleanup
 
     conflict(is_delete=True)
     bucket_writes.delete_bucket(bucket=fresh(bucket))
     Bucket.objects.filter(pk=bucket.pk).update(state="deleted")
-    garbage_collection._remove_bucket(Bucket.objects.get(pk=bucket.pk))
+    log_and_tombstone_cleanup._remove_bucket(Bucket.objects.get(pk=bucket.pk))
     assert not ConflictRecord.objects.exists()

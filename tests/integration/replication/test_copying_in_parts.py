@@ -1,7 +1,7 @@
 """A backfill from a member never locks the local database for long."""
 
-from replication.log import backfill
 from replication.log.core.envelope import decode_batch
+from replication.log.receiving import backfill
 from rs3gw.storage.models import ObjectVersion
 
 OBJECTS = 2 * backfill.JOIN_ROWS + 5

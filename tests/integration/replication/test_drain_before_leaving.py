@@ -3,8 +3,9 @@
 import pytest
 
 from cluster.services.leave_progress import LeaveCancelled
-from replication.log import bucket_writes, drain, lanes
 from replication.log.errors import ControlError
+from replication.log.sending import drain, lanes
+from replication.log.writes import bucket_writes
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
 from rs3gw.common import clock
 from rs3gw.storage import clock_shards

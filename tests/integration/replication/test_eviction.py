@@ -10,9 +10,11 @@ from cluster import transport
 from cluster.core.node import Lifecycle
 from cluster.models import Node, NodeTransition
 from cluster.services.member_table import REMOVED_WHILE_AWAY
-from replication.log import bucket_writes, lanes, operator_actions, progress
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import KNOWN_VERSIONS
+from replication.log.sending import lanes, operator_actions
+from replication.log.status import member_progress
+from replication.log.writes import bucket_writes
 from replication.models import (
     CopyJob,
     Delivery,
@@ -26,11 +28,11 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from replication.regions import region_writes
-from replication.repair import eviction, garbage_collection, returned_members
+from replication.regions.connections import region_writes
+from replication.repair import eviction, log_and_tombstone_cleanup, returned_members
 from rs3gw.common import clock
-from rs3gw.storage import garbage_collector
 from rs3gw.storage import selectors as storage_selectors
+from rs3gw.storage import unused_bodies
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
 
 PEER = 7 << 8
@@ -47,7 +49,7 @@ def three(region):
 
 def open_ids():
     cluster_selectors.forget()
-    return progress.evicted_ids()
+    return member_progress.evicted_ids()
 
 
 def gossip_section(**section):
@@ -60,14 +62,14 @@ def test_member_over_outbox_limit_is_evicted_and_loses_its_lanes(three, bucket, 
     for number in range(3):
         three.put(bucket, f"k{number}")
     three.say("node-2")
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
     row = Eviction.objects.get()
     assert (row.node_id, row.decided_by) == ("node-3", three.own.node_id)
     assert "changes are waiting for it" in row.reason
     assert not Lane.objects.filter(destination="node-3").exists()
     lanes.ensure_lanes()
     assert not Lane.objects.filter(destination="node-3").exists()
-    assert progress.of_region().common.silent == ()
+    assert member_progress.of_region().common.silent == ()
 
 
 def test_minority_partition_does_not_evict(region, bucket, settings):
@@ -77,7 +79,7 @@ def test_minority_partition_does_not_evict(region, bucket, settings):
     settings.RS3GW_OUTBOX_MAX_EVENTS = 1
     for number in range(3):
         region.put(bucket, f"k{number}")
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
     assert not Eviction.objects.exists()
 
 
@@ -93,7 +95,7 @@ def test_parked_event_does_not_cause_eviction(three, bucket, settings):
     )
     three.say("node-2")
     Lane.objects.update(cursor=100)
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
     assert not Eviction.objects.exists()
 
 
@@ -102,7 +104,7 @@ def test_member_missing_trimmed_events_is_evicted(three, bucket):
     ReplicationEventRecord.objects.all().delete()
     three.say("node-2")
     three.say("node-3", frontiers={three.own.actor: 1})
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
     assert "no longer kept" in Eviction.objects.get(node_id="node-3").reason
 
 
@@ -116,13 +118,13 @@ def test_operator_can_evict_member_and_invalid_eviction_is_rejected(three):
 
 
 def test_evicted_or_removed_sender_is_outdated(three):
-    assert not progress.is_outdated("node-3")
+    assert not member_progress.is_outdated("node-3")
     eviction.evict_member("node-3", reason="", author="olga")
-    assert progress.is_outdated("node-3")
+    assert member_progress.is_outdated("node-3")
     Node.objects.filter(node_id="node-2").update(state="left")
     cluster_selectors.forget()
-    assert progress.is_outdated("node-2")
-    assert not progress.is_outdated("node-9")
+    assert member_progress.is_outdated("node-2")
+    assert not member_progress.is_outdated("node-9")
 
 
 def test_eviction_is_gossiped_and_ends_on_rejoin(three):
@@ -167,7 +169,7 @@ def test_malformed_eviction_gossip_is_ignored(three, section):
 def test_frontier_reports_are_rate_limited(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
-    progress.forget_member("node-2")
+    member_progress.forget_member("node-2")
     eviction.save_from_gossip("node-2", gossip_section())
     first = MemberFrontier.objects.get(node_id="node-2")
     now[0] += 1
@@ -184,8 +186,8 @@ def test_gossip_closes_only_gaps_skipped_for_this_node(three):
     eviction.save_from_gossip(
         "node-2", gossip_section(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
-    assert progress.own_progress().frontiers[PEER] == 3
-    assert THIRD not in progress.own_progress().frontiers
+    assert member_progress.own_progress().frontiers[PEER] == 3
+    assert THIRD not in member_progress.own_progress().frontiers
 
 
 def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
@@ -195,7 +197,7 @@ def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
     )
     for number in range(5):
         three.put(bucket, f"k{number}")
-    garbage_collection.enforce_limits()
+    log_and_tombstone_cleanup.enforce_limits()
     states = Lane.objects.filter(destination="eu-west-1").values_list("state", flat=True)
     assert LaneState.RESYNC in states
     lane.refresh_from_db()
@@ -220,14 +222,14 @@ def test_node_notified_of_its_eviction_rejoins_once(three):
     receive_own_eviction(three)
     own = cluster_selectors.read().own
     assert (own.lifecycle, own.is_member) == (Lifecycle.STARTING, False)
-    assert progress.is_rejoining()
+    assert member_progress.is_rejoining()
     assert not lanes.due_lane_ids()
     Eviction.objects.update(ended_at=clock.utcnow())
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
     cluster_selectors.forget()
     assert eviction.for_gossip()["rejoined"] == 3
     receive_own_eviction(three)
-    assert not progress.is_rejoining()
+    assert not member_progress.is_rejoining()
 
 
 def test_node_removed_while_offline_rejoins_as_evicted(three):
@@ -242,7 +244,7 @@ def test_node_removed_while_offline_rejoins_as_evicted(three):
     )
     cluster_selectors.forget()
     eviction.note_removal(own.node_id)
-    assert progress.own_eviction().reason == REMOVED_WHILE_AWAY
+    assert member_progress.own_eviction().reason == REMOVED_WHILE_AWAY
 
 
 class Member:
@@ -293,7 +295,7 @@ def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, m
         ("put_object", "there"),
         ("put_object", "wins"),
     ]
-    assert not progress.is_rejoining()
+    assert not member_progress.is_rejoining()
     assert sum(row.high - row.low + 1 for row in SkippedEvent.objects.all()) == 4
 
 
@@ -360,10 +362,10 @@ def test_quarantined_body_is_kept_until_discarded(three, bucket, member):
     entry = three.put(bucket, "k", "text")
     reviewed(three)
     later = clock.now() + 10
-    assert garbage_collector.collect(now=later, grace_seconds=0) == 0
-    assert garbage_collector.is_referenced(entry.sha256)
+    assert unused_bodies.collect(now=later, grace_seconds=0) == 0
+    assert unused_bodies.is_referenced(entry.sha256)
     eviction.discard_quarantined(QuarantinedVersion.objects.get(), author="olga")
-    assert garbage_collector.collect(now=later, grace_seconds=0) == 1
+    assert unused_bodies.collect(now=later, grace_seconds=0) == 1
 
 
 def test_member_reports_its_state_of_each_queried_version(three, bucket):

@@ -8,8 +8,9 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from replication.core.events import ReplicationEvent
-from replication.log import engine, placement
+from replication.log import body_holders
 from replication.log.core.body_placement import Plan
+from replication.log.writes import write_modes
 from rs3gw.common import identity
 from tests.integration.replication.test_write_modes import node
 
@@ -22,13 +23,13 @@ def event(db, monkeypatch):
     own = identity.ensure().node_id
     members = tuple(Member(name) for name in (own, "east-2", "east-3"))
     plan = Plan(members=members)
-    monkeypatch.setattr(placement, "current", lambda: plan)
+    monkeypatch.setattr(body_holders, "current", lambda: plan)
     hashes = (hashlib.sha256(b"%d" % number).hexdigest() for number in range(1000))
     sha256 = next(h for h in hashes if set(plan.holders(h, 2)) == {own, "east-2"})
     found = ReplicationEvent.put_object(
         bucket="b", key="k", etag="e", size=SIZE_BYTES, content_type="", metadata={}
     )
-    monkeypatch.setattr(engine, "event_bodies", lambda _: [(sha256, SIZE_BYTES)])
+    monkeypatch.setattr(write_modes, "event_bodies", lambda _: [(sha256, SIZE_BYTES)])
     return found
 
 
@@ -36,7 +37,7 @@ def takers_of(event, monkeypatch, *reachable):
     here = node(identity.load().node_id)
     alive = [here, *map(node, reachable)]
     monkeypatch.setattr(cluster_selectors, "routable", lambda: alive)
-    (found,) = engine._body_takers(event).values()
+    (found,) = write_modes._body_takers(event).values()
     return set(found) - {here.node_id}
 
 
@@ -46,8 +47,8 @@ def test_reachable_holders_receive_the_body(event, monkeypatch):
 
 def test_copy_on_fallback_holder_counts_towards_quorum(event, monkeypatch):
     assert takers_of(event, monkeypatch, "east-3") == {"east-3"}
-    (takers,) = engine._body_takers(event).values()
-    tracker = engine._body_tracker(takers, ReplicationMode.QUORUM)
+    (takers,) = write_modes._body_takers(event).values()
+    tracker = write_modes._body_tracker(takers, ReplicationMode.QUORUM)
     tracker.ack(identity.load().node_id)
     assert tracker.state == "pending"
     tracker.ack("east-3")

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from replication.log import lane_counters, link_history, selectors
+from replication.log.status import lane_counters, link_samples, selectors
 from replication.models import Lane, LinkSample, NodeSample, ReplicationEventRecord, Span
 from rs3gw.common import clock
 from rs3gw.storage.clock_shards import init_clock
@@ -62,14 +62,14 @@ def test_large_backlog_takes_pending_bytes_from_last_sample(lanes):
         return next(status for status in found if status.lane.destination == "far")
 
     assert (far().pending, far().pending_bytes) == (7, 0)
-    link_history.write_samples()
+    link_samples.write_samples()
     assert far().pending_bytes == sum(range(103, 110))
 
 
 def test_link_samples_are_written_once_a_minute(lanes):
     lane_counters.arrived(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
-    assert link_history.write_samples()
-    assert not link_history.write_samples()
+    assert link_samples.write_samples()
+    assert not link_samples.write_samples()
     near = LinkSample.objects.get(destination="near")
     assert (near.waiting, near.waiting_bytes) == (2, 217)
     assert near.p50_seconds == pytest.approx(1, rel=0.05)
@@ -80,15 +80,15 @@ def test_link_samples_are_written_once_a_minute(lanes):
 
 
 def test_minute_samples_roll_up_into_quarter_hours_and_expire(lanes):
-    begin = link_history.begin_of(clock.utcnow(), 900) - timedelta(days=2)
+    begin = link_samples.begin_of(clock.utcnow(), 900) - timedelta(days=2)
     for minute in (0, 1, 14, 15, 40, 60):
         Lane.objects.filter(destination="near").update(cursor=17 - minute // 15)
-        assert link_history.write_samples(begin + timedelta(minutes=minute))
+        assert link_samples.write_samples(begin + timedelta(minutes=minute))
     quarters = NodeSample.objects.filter(span=Span.QUARTER).order_by("at")
     assert [(row.at - begin).total_seconds() / 60 for row in quarters] == [0, 15, 30]
     near = LinkSample.objects.filter(span=Span.QUARTER, destination="near").order_by("at")
     assert [row.waiting for row in near] == [2, 3, 4]
-    link_history.write_samples()
+    link_samples.write_samples()
     assert NodeSample.objects.filter(span=Span.MINUTE).count() == 1
     # The last quarter was put together too, before its minutes went.
     assert NodeSample.objects.filter(span=Span.QUARTER).count() == 4

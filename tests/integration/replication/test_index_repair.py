@@ -9,14 +9,16 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.jobs.turns import work_on
-from replication.log import backfill, bodies, bucket_writes, object_writes, quorum_reads
+from replication.log import bodies
 from replication.log.member_endpoints import ENTRIES_BY_DOT
+from replication.log.receiving import backfill
+from replication.log.writes import bucket_writes, object_writes, quorum_reads
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
-from replication.repair.healing import report, worker
+from replication.repair.healing import body_health, healing_jobs
 from rs3gw.common import database
 from rs3gw.storage import rows, selectors
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
 from tests.answers import members_answer
@@ -139,11 +141,11 @@ def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket,
     before = all_rows()
     for _ in range(2):
         assert not index_repair.repair_rows(entry.row_id)
-    worker.heal_round()
+    healing_jobs.heal_round()
     assert all_rows() == before
     with pytest.raises(EntryDamaged):
         selectors.find_entry(bucket, "k")
-    assert (report.summary().damaged_entries, report.summary().damaged) == (1, 0)
+    assert (body_health.summary().damaged_entries, body_health.summary().damaged) == (1, 0)
     (noted,) = DamagedBody.objects.all()
     assert str(noted) == "photos/k"
     kept = json.loads((django_settings.RS3GW_DATA_DIR / noted.path).read_text())
@@ -153,7 +155,7 @@ def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket,
     call_command("scrub", "--give-up-entries", stdout=out)
     assert out.getvalue() == "1 damaged index entries were removed\n"
     assert selectors.find_entry(bucket, "k") is None
-    assert report.summary().damaged_entries == 0
+    assert body_health.summary().damaged_entries == 0
     put("k", "anew")
     assert b"".join(bodies.open_body(selectors.find_entry(bucket, "k"))) == b"anew"
 
@@ -172,7 +174,7 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     before = all_rows()
     member.remember(bucket)
     corrupt_column("metadata", entries[1].row_id)
-    job = worker.start_scrub("test")
+    job = healing_jobs.start_scrub("test")
     work_on(job)
     job = HealingJob.objects.get(pk=job.pk)
     assert (job.state, job.damaged_bodies) == ("done", 1)

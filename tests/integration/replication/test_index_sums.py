@@ -6,13 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from django.db import connection, transaction
 
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import IndexChange, IndexSum, IndexSumState
 from replication.repair.anti_entropy import index_sums
-from replication.repair.core.index_sums import runs, sum_by_span
+from replication.repair.core.sum_arithmetic import runs, sum_by_span
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.replication.test_anti_entropy import add_rows, put
 

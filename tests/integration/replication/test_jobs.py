@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.core.jobs import Order
+from replication.core.job_state import Order
 from replication.jobs import controls
 from replication.jobs.turns import Kind, Turn, kinds, work_on
 from replication.log.errors import ControlError

@@ -8,11 +8,13 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
-from replication.log import doorbell, drain, lanes, links
 from replication.log.core.envelope import EVENTS_MAX, ItemResult
-from replication.log.transport import PeerSender
+from replication.log.sending import drain, lanes, link_breakers, worker_wakeup
+from replication.log.sending.event_transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState
-from replication.regions import region_writes, routing, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from replication.regions.sending import region_routes
 from rs3gw.common import clock, process_state
 from tests.integration.replication.test_bandwidth import Clock
 
@@ -38,7 +40,7 @@ class Taker(PeerSender):
 @pytest.fixture
 def taker(bucket, monkeypatch):
     made = Taker()
-    monkeypatch.setattr(routing, "connect_to", lambda _: made)
+    monkeypatch.setattr(region_routes, "connect_to", lambda _: made)
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
     rule_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
     lanes.ensure_lanes()
@@ -56,7 +58,7 @@ def meanwhile(monkeypatch):
             steps.pop(0)()
         return has_grown()
 
-    monkeypatch.setattr(doorbell, "wait_until", wait_until)
+    monkeypatch.setattr(worker_wakeup, "wait_until", wait_until)
     return steps
 
 
@@ -84,7 +86,7 @@ def test_region_connection_is_reused_until_rules_change(
     region, bucket, taker, meanwhile, monkeypatch
 ):
     connections = []
-    monkeypatch.setattr(routing, "connect_to", lambda _: connections.append(1) or taker)
+    monkeypatch.setattr(region_routes, "connect_to", lambda _: connections.append(1) or taker)
     meanwhile += [
         lambda: region.put(bucket, "one"),
         lambda: region.put(bucket, "two"),
@@ -96,7 +98,7 @@ def test_region_connection_is_reused_until_rules_change(
 
 
 def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkeypatch):
-    small = replace(routing.region_route("eu"), events_max=5)
+    small = replace(region_routes.region_route("eu"), events_max=5)
     monkeypatch.setattr(drain, "route_of", lambda _: small)
     sizes = []
     monkeypatch.setattr(taker, "send", lambda parcels: sizes.append(len(parcels)) or (0, []))
@@ -109,9 +111,9 @@ def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkey
 
 
 def test_batch_reserves_room_for_objects_when_rule_filters_by_tag(taker):
-    assert routing.region_route("eu").events_max == EVENTS_MAX
+    assert region_routes.region_route("eu").events_max == EVENTS_MAX
     BucketReplicationConfig.objects.update(filter={"tags": {"copy": "yes"}})
-    assert 2 * routing.region_route("eu").events_max <= EVENTS_MAX
+    assert 2 * region_routes.region_route("eu").events_max <= EVENTS_MAX
 
 
 def test_busy_response_does_not_restore_cleared_lane_error(
@@ -199,6 +201,6 @@ def test_sending_continues_while_lane_row_update_is_blocked(held, monkeypatch):
 def test_lost_lease_stops_sending(held):
     lanes.restart_region_lanes("eu")
     held.advance(1, 1)
-    with pytest.raises(links.NotTried):
+    with pytest.raises(link_breakers.NotTried):
         held.save()
     assert lane().cursor == 0

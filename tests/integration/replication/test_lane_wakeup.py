@@ -4,9 +4,10 @@ from datetime import timedelta
 
 import pytest
 
-from replication.log import lanes
+from replication.log.sending import lanes
 from replication.models import Eviction, Lane, LaneState
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock, identity
 
 pytestmark = pytest.mark.usefixtures("one_shard")

@@ -2,21 +2,17 @@
 
 import pytest
 
-from replication.log import (
-    bandwidth,
-    bucket_writes,
-    drain,
-    lanes,
-    large_transfers,
-    selectors,
-    throttling,
-)
+from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.envelope import ItemResult
-from replication.log.core.traffic_classes import Traffic
-from replication.log.throttling import meter
+from replication.log.sending import drain, lanes, large_transfers, throttling
+from replication.log.sending.throttling import meter
+from replication.log.status import selectors
+from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.models import Delivery, DeliveryState, Lane
-from replication.regions import region_writes, routing, rule_writes
-from replication.repair import garbage_collection
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from replication.regions.sending import region_routes
+from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import clock, process_state, stopping
 
 LARGE = "x" * (2 * 2**20)
@@ -46,7 +42,7 @@ class Taker:
 @pytest.fixture
 def taker(bucket, monkeypatch):
     made = Taker()
-    monkeypatch.setattr(routing, "connect_to", lambda _: made)
+    monkeypatch.setattr(region_routes, "connect_to", lambda _: made)
     region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
     save_rule()
     lanes.ensure_lanes()
@@ -92,7 +88,7 @@ def test_small_changes_overtake_large_transfers(region, bucket, taker):
 def test_log_keeps_events_of_pending_large_transfers(region, bucket, taker):
     region.put(bucket, "large", LARGE)
     drain_all()
-    garbage_collection.trim_log(before=clock.utcnow())
+    log_and_tombstone_cleanup.trim_log(before=clock.utcnow())
     assert Delivery.objects.get().event.key == "large"
     carry_all()
     assert taker.keys == ["large"]
@@ -117,7 +113,7 @@ def test_throttled_rule_does_not_block_other_rules(region, bucket, taker):
     region.put(other, "now")
     drain_all()
     assert taker.keys == ["now"]
-    bandwidth.lift_limit(scope="rule", name=RULE, seconds=60)
+    bandwidth_limits.lift_limit(scope="rule", name=RULE, seconds=60)
     carry_all()
     assert taker.keys == ["now", "late"]
 

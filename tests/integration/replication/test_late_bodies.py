@@ -8,10 +8,11 @@ import hashlib
 import pytest
 
 from replication.core.events import EventKind
-from replication.log import bucket_writes, event_log
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes
 from replication.models import AppliedActor, ReplicationEventRecord
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion

@@ -6,11 +6,12 @@ from datetime import timedelta
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log import engine, event_log, multipart_uploads
+from replication.log import event_log
 from replication.log.errors import UploadSettling, WriteIndeterminate
-from replication.log.multipart_uploads import Completion, completed_before
+from replication.log.writes import multipart_uploads, write_modes
+from replication.log.writes.multipart_uploads import Completion, completed_before
 from rs3gw.common import clock
-from rs3gw.storage import blobs, buckets, clock_shards, rows
+from rs3gw.storage import blobs, bucket_rows, clock_shards, rows
 from rs3gw.storage import uploads as stored
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import NoSuchUpload
@@ -22,7 +23,7 @@ from rs3gw.storage.uploads import NewUpload
 def bucket(db):
     clock_shards.init_clock()
     stamp, _ = rows.take_stamp(0, clock.now_ms())
-    return buckets.insert_bucket(
+    return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )
 
@@ -56,7 +57,7 @@ def cut_off(monkeypatch, settings):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
     with monkeypatch.context() as patch:
-        patch.setattr(engine, "complete", refuse)
+        patch.setattr(write_modes, "complete", refuse)
         yield patch.undo
 
 

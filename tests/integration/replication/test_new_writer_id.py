@@ -12,10 +12,11 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.models import RemovedNode
 from cluster.services import joining
-from replication.log import bucket_writes, register_writes, selectors
 from replication.log.errors import WriteRefused
+from replication.log.status import selectors
+from replication.log.writes import bucket_writes, register_writes
 from replication.models import AppliedActor, MemberFrontier, ReplicationEventRecord
-from replication.repair import garbage_collection, writer_ids
+from replication.repair import log_and_tombstone_cleanup, writer_ids
 from rs3gw.common import clock, identity
 from rs3gw.common.identity import IdentityError
 from rs3gw.storage import clock_shards
@@ -163,5 +164,5 @@ def test_removed_node_refuses_writes_and_keeps_its_log(node, settings):
         bucket_writes.create_bucket(name="two", owner="root")
     with pytest.raises(WriteRefused):
         register_writes.put_register(scope="region", name="x", value=None)
-    assert garbage_collection.trim_log(before=clock.utcnow()) == 0
+    assert log_and_tombstone_cleanup.trim_log(before=clock.utcnow()) == 0
     assert len(_dots()) == 1

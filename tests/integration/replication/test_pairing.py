@@ -6,21 +6,16 @@ from dataclasses import replace
 import pytest
 
 from cluster import transport as cluster_transport
-from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.errors import ControlError
 from replication.log.event_log import read_after
+from replication.log.receiving.applier import Sender, apply_batch
 from replication.models import PairingInvite, RegionPairing, Register, ReplicationRegion
-from replication.regions import (
-    connecting,
-    pairing,
-    pairing_keys,
-    routing,
-    secrets_between_regions,
-    share_agreements,
-)
-from replication.regions.core.pairing import PairingToken
+from replication.regions import pairing_keys, secrets_between_regions, share_agreements
+from replication.regions.connections import connecting, pairing
+from replication.regions.core.pairing_tokens import PairingToken
 from replication.regions.region_endpoints import SHARES
+from replication.regions.sending import region_routes
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
@@ -111,7 +106,7 @@ def test_users_are_shared_only_when_both_regions_agree(wire, settings, monkeypat
     position = read_after(0, 0, 1000)[-1].position
     peers_answer(monkeypatch, SHARES.path, lambda *_: {"shares": {"users": 1}})
     share_agreements.share_with_region(there, ["users"])
-    select = routing._region_selector([], THERE, pairing_keys.agreed(THERE))
+    select = region_routes._region_selector([], THERE, pairing_keys.agreed(THERE))
     sent = [parcel for parcel in map(select, read_after(0, position, 100)) if parcel is not None]
     keys = [parcel.event for parcel in sent if parcel.event.payload["scope"] == "access_key"]
     (event,) = [

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from replication.log import bucket_writes, object_writes
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
 

@@ -6,7 +6,9 @@ import pytest
 from prometheus_client import REGISTRY
 
 from cluster.models import Node
-from replication.log import backfill, bodies, bucket_writes, quorum_reads
+from replication.log import bodies
+from replication.log.receiving import backfill
+from replication.log.writes import bucket_writes, quorum_reads
 from replication.repair import read_repair
 from replication.repair.core.missing_changes import MOMENT_SECONDS
 from rs3gw.common import clock

@@ -4,8 +4,9 @@ import pytest
 from django.conf import settings
 
 from replication.core.filters import ReplicationFilter
-from replication.log import bucket_writes, lanes, links
 from replication.log.core.circuit_breaker import Outcome, Permission
+from replication.log.sending import lanes, link_breakers
+from replication.log.writes import bucket_writes
 from replication.models import (
     AppliedActor,
     BucketReplicationConfig,
@@ -15,8 +16,14 @@ from replication.models import (
     ReplicationRegion,
     ToldArrival,
 )
-from replication.regions import region_writes, replication_status, rule_writes
-from replication.regions.core.replication_status import ArrivalStatus, Progress, report_to_json
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from replication.regions.sync_status import version_status
+from replication.regions.sync_status.core.status_from_lanes import (
+    ArrivalStatus,
+    Progress,
+    report_to_json,
+)
 from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ClockShard
@@ -44,7 +51,7 @@ def add_rule(region_name, **options):
 
 def status(entry):
     process_state.reset()
-    found = replication_status.of_version("photos", entry)
+    found = version_status.of_version("photos", entry)
     return None if found is None else found.status
 
 
@@ -75,7 +82,7 @@ def test_status_is_pending_until_all_regions_have_object(region, photos):
     assert status(entry) is PENDING
     pass_all("eu-west-1")
     assert status(entry) is PENDING
-    found = replication_status.of_version("photos", entry)
+    found = version_status.of_version("photos", entry)
     assert found.regions == {"ap-south-1": PENDING, "eu-west-1": COMPLETED}
     pass_all("ap-south-1")
     assert status(entry) is COMPLETED
@@ -95,7 +102,7 @@ def test_retried_delivery_is_pending_and_parked_delivery_is_failed(region, photo
 
 
 def test_status_is_pending_beyond_limit_of_tracked_failures(region, photos, monkeypatch):
-    monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 1)
+    monkeypatch.setattr(version_status, "UNDELIVERED_MAX", 1)
     add_rule("eu-west-1")
     entries = [region.put(photos, f"k{i}") for i in range(4)]
     pass_all("eu-west-1")
@@ -129,9 +136,9 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     region.arrive(photos, "a", MEMBER, 5)
     entry = selectors.find_entry(photos, "a")
     assert status(entry) is PENDING
-    rule_since_ms = replication_status.read_own()["eu-west-1"].popitem()[1].rules_at_ms
+    rule_since_ms = version_status.read_own()["eu-west-1"].popitem()[1].rules_at_ms
     word = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms)}}
-    replication_status.save_from_gossip("node-2", report_to_json(word))
+    version_status.save_from_gossip("node-2", report_to_json(word))
     assert ToldArrival.objects.get().disk == MEMBER
     assert status(entry) is COMPLETED, "also after a restart"
     older = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms - 1)}}
@@ -143,25 +150,23 @@ def test_arrival_gossip_about_other_writers_is_ignored(region, photos):
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
-    replication_status.save_from_gossip(
-        "node-2", report_to_json({"eu-west-1": {other: Progress(99)}})
-    )
-    replication_status.save_from_gossip("node-2", {"eu-west-1": "all of it"})
-    replication_status.save_from_gossip("a-stranger", {})
+    version_status.save_from_gossip("node-2", report_to_json({"eu-west-1": {other: Progress(99)}}))
+    version_status.save_from_gossip("node-2", {"eu-west-1": "all of it"})
+    version_status.save_from_gossip("a-stranger", {})
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
 def test_another_members_progress_triggers_probe_of_region(region, photos):
     region.add("node-2", MEMBER)
-    link = links.of_region("eu-west-1")
+    link = link_breakers.of_region("eu-west-1")
     for _ in range(settings.RS3GW_BREAKER_FAILURES):
-        links.record(link, Outcome.UNREACHABLE, "the WAN is cut")
+        link_breakers.record(link, Outcome.UNREACHABLE, "the WAN is cut")
 
     def asked_after(through):
-        replication_status.save_from_gossip(
+        version_status.save_from_gossip(
             "node-2", report_to_json({"eu-west-1": {MEMBER: Progress(through)}})
         )
-        return links.get(link).permission(clock.now())
+        return link_breakers.get(link).permission(clock.now())
 
     assert asked_after(5) is Permission.WAIT, "it may have been so for long"
     assert asked_after(5) is Permission.WAIT

@@ -7,7 +7,7 @@ from django.test import Client
 
 from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse
-from replication.log import throttling, transport
+from replication.log.sending import event_transport, throttling
 from replication.models import Lane
 from rs3gw.storage import blobs
 from tests.integration.cluster.test_peer_views import PeerCaller
@@ -71,7 +71,7 @@ def wire(region, settings, monkeypatch):
         for first in range(start, start + length, 65_536):
             yield BODY[first : min(first + 65_536, start + length)]
 
-    monkeypatch.setattr(transport, "open_one", read)
+    monkeypatch.setattr(event_transport, "open_one", read)
     return Wire(settings.RS3GW_CLUSTER_SECRET)
 
 
@@ -80,7 +80,7 @@ def send(wire, lane, pieces):
     left = iter(range(pieces))
     sending = throttling.Flow(lane, None, lambda: next(left, None) is None)
     with throttling.begin(sending):
-        return transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
+        return event_transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
 
 
 def test_interrupted_transfer_resumes_at_last_offset(wire):
@@ -102,6 +102,6 @@ def test_interrupted_transfer_resumes_at_last_offset(wire):
 
 
 def test_synchronous_write_sends_body_whole_and_unthrottled(wire):
-    transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
+    event_transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
     assert wire.sent == [("", len(BODY))]
     assert blobs.file_path(SHA256).read_bytes() == BODY

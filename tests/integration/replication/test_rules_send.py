@@ -8,18 +8,21 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnExit, Rule
-from replication.log import object_writes, transport
-from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import decode_batch, encode_results
 from replication.log.event_log import read_after
 from replication.log.member_endpoints import WANTED_BODIES
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending import event_transport
+from replication.log.writes import object_writes
 from replication.models import ReplicationRegion
-from replication.regions import region_writes, routing, rule_writes
-from replication.regions.region_sender import RegionSender
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
+from replication.regions.sending import region_routes
+from replication.regions.sending.region_sender import RegionSender
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, selectors
-from rs3gw.storage.attributes import VersionDot, read
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.version_attributes import VersionDot, read
 
 HERE, THERE = "us-east-1", "eu-west-1"
 MASK = 1 << 40
@@ -77,13 +80,13 @@ class Link:
 
     def __init__(self, settings):
         self.client = OtherRegion(settings)
-        destination = transport.Destination(name=THERE, addresses=(), secret="s" * 40)
+        destination = event_transport.Destination(name=THERE, addresses=(), secret="s" * 40)
         self.sender = RegionSender(self.client, destination)
         self.position = 0
 
     def send(self, *rules):
         """Send what was written since the last time; return the codes."""
-        select = routing._region_selector(rules)
+        select = region_routes._region_selector(rules)
         entries = read_after(0, self.position, 100)
         self.position = entries[-1].position
         parcels = [parcel for parcel in map(select, entries) if parcel is not None]

@@ -6,23 +6,20 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_writes, transport
-from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.event_log import read_after
-from replication.log.register_writes import CONTROL_SHARD
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending import event_transport
+from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import CONTROL_SHARD
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
-from replication.regions import (
-    pairing_keys,
-    region_writes,
-    routing,
-    rule_writes,
-    secrets_between_regions,
-    share_agreements,
-)
-from replication.regions.copying import worker
+from replication.regions import pairing_keys, secrets_between_regions, share_agreements
+from replication.regions.connections import region_writes
+from replication.regions.connections.region_writes import S3Options, save_s3_region
+from replication.regions.copying import job_scheduler
 from replication.regions.region_rows import credentials_of
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions.rules import rule_writes
+from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 
@@ -75,7 +72,7 @@ class West:
 
     def hears(self):
         """Return what the log holds for it since the last time, by scope and name on the way."""
-        select = routing._region_selector([], THERE, pairing_keys.agreed(THERE))
+        select = region_routes._region_selector([], THERE, pairing_keys.agreed(THERE))
         entries = read_after(CONTROL_SHARD, self.read_up_to, 1000)
         self.read_up_to = entries[-1].position if entries else self.read_up_to
         sent = [
@@ -104,7 +101,7 @@ def rule_value(region, home, **fields):
 def west(bucket, settings, monkeypatch):
     made = West(settings)
     region_writes.save_region(name=THERE, endpoints=["127.0.0.2:9"], pairing_key=KEY)
-    monkeypatch.setattr(transport, "reachable_client", lambda _: made)
+    monkeypatch.setattr(event_transport, "reachable_client", lambda _: made)
     return made
 
 
@@ -138,8 +135,8 @@ def test_shared_region_and_rule_apply_until_sharing_ends(west):
     assert (rule.home, rule.region) == (THERE, archive)
 
     # What the bucket holds already is copied from here as well, and once.
-    worker.begin_shared_rules()
-    worker.begin_shared_rules()
+    job_scheduler.begin_shared_rules()
+    job_scheduler.begin_shared_rules()
     assert CopyJob.objects.get(name="backfill:keep").run == 1
 
     # A change here is one there, under the name that it has there.

@@ -4,7 +4,9 @@ from datetime import timedelta
 
 import pytest
 
-from replication.log import bucket_writes, operator_actions, progress
+from replication.log.sending import operator_actions
+from replication.log.status import member_progress
+from replication.log.writes import bucket_writes
 from replication.models import (
     AppliedActor,
     Delivery,
@@ -16,12 +18,11 @@ from replication.models import (
     ReplicationEventRecord,
     UpkeepCount,
 )
-from replication.repair import eviction, garbage_collection
+from replication.repair import eviction, log_and_tombstone_cleanup
 from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
-from rs3gw.storage.attributes import VersionDot, write
 from rs3gw.storage.clock_shards import shard_of
-from rs3gw.storage.core.attributes import TAGGING, Attribute
+from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import (
     Bucket,
@@ -30,6 +31,7 @@ from rs3gw.storage.models import (
     ObjectVersion,
     VersionAttribute,
 )
+from rs3gw.storage.version_attributes import VersionDot, write
 
 PEER = 7 << 8
 THIRD = 9 << 8
@@ -41,13 +43,13 @@ def tombstones():
 
 
 def trim():
-    return garbage_collection.trim_log(before=clock.utcnow() + LATER)
+    return log_and_tombstone_cleanup.trim_log(before=clock.utcnow() + LATER)
 
 
 def upkeep():
     """Trim the log, then forget; as the worker does."""
     trim()
-    return garbage_collection.forget_tombstones()
+    return log_and_tombstone_cleanup.forget_tombstones()
 
 
 def put_and_delete(region, bucket, key="k"):
@@ -99,14 +101,14 @@ def test_frontier_report_from_replaced_disk_is_ignored(region, bucket):
     peer.actor = THIRD
     peer.save()
     assert upkeep() == 0
-    assert garbage_collection.progress.forget_former_members() == 1
+    assert log_and_tombstone_cleanup.progress.forget_former_members() == 1
 
 
 def test_tombstones_are_kept_while_a_node_joins(region, bucket):
     joiner = region.add("node-2", PEER, state="joining", is_member=False)
     put_and_delete(region, bucket)
     assert upkeep() == 0
-    assert progress.of_region().blocked_because == "node-2 is joining"
+    assert member_progress.of_region().blocked_because == "node-2 is joining"
     joiner.delete()
     assert upkeep() == 1
 
@@ -116,7 +118,7 @@ def test_tombstone_is_kept_while_changes_are_in_flight(region, bucket):
     put_and_delete(region, bucket)
     region.say("node-2", frontiers={**_own(), PEER: 4})
     assert upkeep() == 0
-    assert "node-2 are on their way" in progress.of_region().blocked_because
+    assert "node-2 are on their way" in member_progress.of_region().blocked_because
 
 
 def _own():
@@ -158,7 +160,7 @@ def test_late_write_does_not_resurrect_key_after_tombstone_purge(region, bucket)
 
 
 def test_purge_handles_several_pages_of_tombstones(region, bucket, monkeypatch):
-    monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 3)
+    monkeypatch.setattr(log_and_tombstone_cleanup, "BATCH_ROWS", 3)
     for number in range(10):
         put_and_delete(region, bucket, f"k{number}")
     region.put(bucket, "stays")
@@ -167,18 +169,18 @@ def test_purge_handles_several_pages_of_tombstones(region, bucket, monkeypatch):
 
 
 def test_purge_resumes_after_reaching_scan_limit(region, bucket, monkeypatch):
-    monkeypatch.setattr(garbage_collection, "BATCH_ROWS", 2)
-    monkeypatch.setattr(garbage_collection, "TOMBSTONES_LOOKED_AT_MAX", 4)
+    monkeypatch.setattr(log_and_tombstone_cleanup, "BATCH_ROWS", 2)
+    monkeypatch.setattr(log_and_tombstone_cleanup, "TOMBSTONES_LOOKED_AT_MAX", 4)
     for number in range(6):
         put_and_delete(region, bucket, f"k{number}")
     assert [upkeep(), upkeep()] == [4, 2]
 
 
 def test_running_job_can_block_tombstone_purge(region, bucket, monkeypatch):
-    monkeypatch.setattr(progress, "why_tombstones_stay", lambda: "indexes are compared")
+    monkeypatch.setattr(member_progress, "why_tombstones_stay", lambda: "indexes are compared")
     put_and_delete(region, bucket)
     assert upkeep() == 0
-    assert progress.of_region().blocked_because == "indexes are compared"
+    assert member_progress.of_region().blocked_because == "indexes are compared"
 
 
 def test_tombstone_is_kept_until_region_lane_passes_it(region, bucket):
@@ -203,17 +205,17 @@ def test_attributes_of_removed_versions_are_purged(region, bucket):
     write(VersionDot(PEER, 5), kept)
     AppliedActor.objects.create(actor=THIRD, frontier=9)
     write(VersionDot(THIRD, 5), kept)
-    garbage_collection.tidy()
+    log_and_tombstone_cleanup.tidy()
     left = set(VersionAttribute.objects.values_list("actor", "seq"))
     assert left == {(entry.actor, entry.seq), (PEER, 5)}
 
 
 def test_old_register_revisions_are_purged(region, bucket, monkeypatch):
-    monkeypatch.setattr(garbage_collection, "REVISIONS_KEPT", 3)
+    monkeypatch.setattr(log_and_tombstone_cleanup, "REVISIONS_KEPT", 3)
     for number in range(6):
         bucket_writes.put_bucket_setting(bucket=bucket, name="cors", value=str(number))
     register = Register.objects.get(name="cors")
-    garbage_collection.tidy()
+    log_and_tombstone_cleanup.tidy()
     left = RegisterRevision.objects.filter(register=register).order_by("pk")
     assert [row.value["text"] for row in left] == ["3", "4", "5"]
 
@@ -231,7 +233,7 @@ def test_done_deliveries_are_purged_and_parked_ones_kept(region, bucket):
             created_at=clock.utcnow() - LATER,
             settled_at=clock.utcnow() - LATER,
         )
-        garbage_collection.tidy()
+        log_and_tombstone_cleanup.tidy()
         assert Delivery.objects.filter(pk=row.pk).exists() == (state == DeliveryState.PARKED)
 
 
@@ -247,7 +249,7 @@ def test_deleted_bucket_is_purged_in_stages(region, bucket):
         assert Bucket.objects.filter(pk=bucket.pk).exists(), step
         trim()
         region.say("node-2")
-        garbage_collection.tidy()
+        log_and_tombstone_cleanup.tidy()
     assert not Bucket.objects.exists()
     assert not Register.objects.filter(scope__startswith="bucket:").exists()
     again = bucket_writes.create_bucket(name="photos")
@@ -260,7 +262,7 @@ def test_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     bucket_writes.delete_bucket(bucket=bucket)
     for _ in range(4):
         trim()
-        garbage_collection.tidy()
+        log_and_tombstone_cleanup.tidy()
     assert Bucket.objects.filter(pk=bucket.pk).exists()
 
 
@@ -271,7 +273,7 @@ def test_remote_region_gaps_close_when_sender_has_nothing_pending(region, bucket
         actor=remote, frontier=2, islands=[[5, 6], [9, 9]], is_remote=True, settled=8
     )
     region.say("node-2", settled={remote: 7})
-    garbage_collection.tidy()
+    log_and_tombstone_cleanup.tidy()
     row = AppliedActor.objects.get(actor=remote)
     assert (row.frontier, row.islands) == (7, [[9, 9]])
 

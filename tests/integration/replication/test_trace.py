@@ -11,11 +11,13 @@ from django.test import Client
 
 from cluster import conf
 from cluster.request_signing import PeerRequest, body_sha256, sign
-from replication.log import bucket_writes, lanes
+from replication.log.sending import lanes
+from replication.log.writes import bucket_writes
 from replication.models import Lane
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import TRACE
-from replication.regions.tracing import TraceQuery, entry_of, served_of
+from replication.regions.rules import rule_writes
+from replication.regions.tracing.key_trace import TraceQuery, entry_of, served_of
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer

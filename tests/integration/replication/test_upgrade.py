@@ -8,12 +8,14 @@ import pytest
 
 from cluster import conf
 from cluster import transport as cluster_transport
-from cluster.core import protocol
+from cluster.core import protocol_versions
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import backfill, drain, failures, lanes, links
-from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch, decode_batch, encode_batch, encode_results
 from replication.log.core.envelope import ItemResult as Result
+from replication.log.receiving import backfill
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending import drain, lanes, link_breakers
+from replication.log.status import failures
 from replication.models import Delivery, Lane, PeerLink, Register
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
@@ -54,9 +56,9 @@ def peer(region, bucket, monkeypatch):
         lambda client, *words, **more: made.request(client, *words, **more),
     )
     monkeypatch.setattr(cluster_transport, "protocol_versions", {})
-    links.forget()
+    link_breakers.forget()
     yield made
-    links.forget()
+    link_breakers.forget()
 
 
 def send():
@@ -64,7 +66,7 @@ def send():
     past = clock.utcnow() - timedelta(seconds=1)
     PeerLink.objects.update(probe_at=past, probed_at=None)
     Lane.objects.update(next_attempt_at=None)
-    links.forget()
+    link_breakers.forget()
     for pk in Lane.objects.values_list("pk", flat=True):
         drain.drain(pk)
 
@@ -73,8 +75,8 @@ def send():
     ("theirs", "upgrade"), [("1-1", "upgrade 127.0.0.2:9"), ("4-5", "upgrade this node")]
 )
 def test_changes_wait_without_common_protocol_version(peer, monkeypatch, theirs, upgrade):
-    monkeypatch.setattr(protocol, "OLDEST", 2)
-    monkeypatch.setattr(protocol, "NEWEST", 3)
+    monkeypatch.setattr(protocol_versions, "OLDEST", 2)
+    monkeypatch.setattr(protocol_versions, "NEWEST", 3)
     peer.speaks = theirs
 
     for _ in range(2):
@@ -139,13 +141,13 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
 def test_node_advertises_protocol_range_only_beyond_version_1(region, settings, monkeypatch):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
-    assert protocol.HEADER not in caller.send("GET", "/_cluster/ping").headers
+    assert protocol_versions.HEADER not in caller.send("GET", "/_cluster/ping").headers
     assert "rs3gw.protocol" not in conf.metadata()
 
-    monkeypatch.setattr(protocol, "NEWEST", 2)
+    monkeypatch.setattr(protocol_versions, "NEWEST", 2)
 
-    assert caller.send("GET", "/_cluster/ping").headers[protocol.HEADER] == "1-2"
+    assert caller.send("GET", "/_cluster/ping").headers[protocol_versions.HEADER] == "1-2"
     assert conf.metadata()["rs3gw.protocol"] == "1-2"
     refused = caller.send("POST", "/_cluster/events", b"\x09\x00")
-    assert refused.status_code == 400 and refused.headers[protocol.HEADER] == "1-2"
+    assert refused.status_code == 400 and refused.headers[protocol_versions.HEADER] == "1-2"
     assert json.loads(refused.content)["code"] == "MalformedBatch"

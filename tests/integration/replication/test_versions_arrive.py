@@ -10,14 +10,16 @@ import pytest
 from django.conf import settings
 from django.db import transaction
 
-from replication.log import backfill, bucket_writes, event_log, object_writes
-from replication.log.applier import Sender, apply_batch
+from replication.log import event_log
 from replication.log.core.envelope import Batch
-from replication.log.transport import bucket_records
+from replication.log.receiving import backfill
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending.event_transport import bucket_records
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, Register, RegisterRevision, ReplicationEventRecord
 from rs3gw.common import identity
 from rs3gw.storage import blobs, clock_shards, listing, selectors
-from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
+from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion, VersionAttribute
 

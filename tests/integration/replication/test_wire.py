@@ -10,9 +10,10 @@ import pytest
 from cluster import transport as cluster_transport
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
-from replication.log import transport
+from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
-from replication.regions import pairing_keys, region_writes
+from replication.regions import pairing_keys
+from replication.regions.connections import region_writes
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs
 from rs3gw.storage.selectors import get_bucket
@@ -59,7 +60,7 @@ def link(region, settings):
 
 def coding(**options):
     rule = Rule(name="r", bucket="photos", region=THERE, **options)
-    return transport.coding_for([rule], pairing_keys.signing_secret(THERE))
+    return event_transport.coding_for([rule], pairing_keys.signing_secret(THERE))
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
@@ -67,8 +68,8 @@ def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
     chunks = [text[i : i + 99_999] for i in range(0, len(text), 99_999)]
-    monkeypatch.setattr(transport, "open_one", lambda *_: iter(chunks))
-    sent = transport.send_bodies(
+    monkeypatch.setattr(event_transport, "open_one", lambda *_: iter(chunks))
+    sent = event_transport.send_bodies(
         link, [(body.sha256_hex, len(text))], coding=coding(encryption=is_encrypted)
     )
     body.discard()
@@ -83,8 +84,8 @@ def test_encrypted_batch_is_applied(link):
         actor=9 << 8, seq=1, hlc=1 << 16, context=VectorClock()
     )
     event = replace(event, origin_region=THERE, bucket_incarnation=str(uuid4()))
-    packed = transport.pack_batch(link, [event], coding=coding(encryption=True), records={})
-    answer = transport.send_batch(link, packed)
+    packed = event_transport.pack_batch(link, [event], coding=coding(encryption=True), records={})
+    answer = event_transport.send_batch(link, packed)
     assert [result.code for result in answer.results] == ["applied"]
     assert get_bucket("far").region == THERE
 
@@ -92,17 +93,17 @@ def test_encrypted_batch_is_applied(link):
 def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     noise = os.urandom(50_000)
     body = blobs.stage([noise])
-    monkeypatch.setattr(transport, "open_one", lambda *_: iter([noise]))
-    strange = transport.Coding(0, "q" * 43)
+    monkeypatch.setattr(event_transport, "open_one", lambda *_: iter([noise]))
+    strange = event_transport.Coding(0, "q" * 43)
     with pytest.raises(cluster_transport.PeerRefused, match="rotated"):
-        transport.send_bodies(link, [(body.sha256_hex, len(noise))], coding=strange)
+        event_transport.send_bodies(link, [(body.sha256_hex, len(noise))], coding=strange)
     body.discard()
     assert not blobs.has_file(body.sha256_hex)
 
 
 def test_stream_is_not_encoded_unless_a_rule_requires_it():
-    assert transport.coding_for([None], "s") is None
+    assert event_transport.coding_for([None], "s") is None
     assert (
-        transport.coding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s")
+        event_transport.coding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s")
         is None
     )

@@ -12,26 +12,26 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
-from replication.log import (
-    bodies,
+from replication.log import bodies
+from replication.log.core.consistency_levels import make as make_consistency
+from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
+from replication.log.member_endpoints import CLAIM_KEY
+from replication.log.sending import link_breakers
+from replication.log.writes import (
+    bucket_consistency,
     bucket_writes,
-    consistency,
-    engine,
-    links,
     object_writes,
     quorum_reads,
     session_tokens,
+    write_modes,
 )
-from replication.log.core.consistency import make as make_consistency
-from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
-from replication.log.member_endpoints import CLAIM_KEY
 from replication.models import ReplicationEventRecord
 from replication.repair import read_repair
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, buckets, clock_shards, selectors
-from rs3gw.storage.core.attributes import TAGGING
+from rs3gw.storage import blobs, bucket_rows, clock_shards, selectors
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.siblings import Newer
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
@@ -63,7 +63,7 @@ def region(db, monkeypatch, settings):
     everybody = Electorate(frozenset({identity.load().node_id, *PEERS}))
     monkeypatch.setattr(cluster_selectors, "electorate", lambda: everybody)
     played = FakeMembers()
-    monkeypatch.setattr(engine.pusher, "push", played.push)
+    monkeypatch.setattr(write_modes.pusher, "push", played.push)
     members_answer(monkeypatch, played.ask)
     return played
 
@@ -108,7 +108,7 @@ def refuse_existing(current):
 
 
 def test_write_mode_is_set_per_bucket(region, bucket):
-    assert consistency.write_mode(bucket) == ReplicationMode.QUORUM
+    assert bucket_consistency.write_mode(bucket) == ReplicationMode.QUORUM
     put(bucket)
     assert len(region.pushed) == 1
     other = bucket_writes.create_bucket(name="plain")
@@ -175,7 +175,7 @@ def test_ack_from_member_with_new_disk_does_not_count(region, bucket):
 
 def test_write_is_indeterminate_when_only_body_lacks_quorum(region, bucket, monkeypatch):
     own = identity.load().node_id
-    monkeypatch.setattr(engine, "taker_ids", lambda *_: [own, "east-3"])
+    monkeypatch.setattr(write_modes, "taker_ids", lambda *_: [own, "east-3"])
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
@@ -187,7 +187,7 @@ def test_write_is_indeterminate_when_only_body_lacks_quorum(region, bucket, monk
 def test_node_still_copying_buckets_refuses_writes(region, bucket, monkeypatch):
     monkeypatch.setattr(cluster_selectors.Snapshot, "is_copying", property(lambda _: True))
     with pytest.raises(WriteRefused, match="is joining"):
-        consistency.preflight(bucket)
+        bucket_consistency.preflight(bucket)
 
 
 def test_write_is_restamped_above_newer_version_on_member(region, bucket):
@@ -269,7 +269,7 @@ def test_write_is_indeterminate_after_restamp_limit(region, bucket):
     )
     with pytest.raises(WriteIndeterminate):
         put(bucket)
-    assert len(region.pushed) == engine.RESTAMPS_MAX + 1
+    assert len(region.pushed) == write_modes.RESTAMPS_MAX + 1
 
 
 def test_conditional_write_fails_while_key_is_claimed_elsewhere(region, bucket):
@@ -296,7 +296,7 @@ def test_quorum_read_repairs_local_state_from_peers(region, bucket):
     put(bucket, "k", "new")
     new = quorum_reads.answer(bucket, "k", "")
     # As if the newer write had never come here.
-    buckets.purge_versions(bucket, VectorClock({e.actor: e.seq for e in old.events}))
+    bucket_rows.purge_versions(bucket, VectorClock({e.actor: e.seq for e in old.events}))
     region.answers = {"east-2": new, "east-3": None}
     read_repair.prepare_read(bucket, "k")
     found = selectors.find_entry(bucket, "k")
@@ -340,16 +340,18 @@ def test_request_tracks_its_writes_for_session_token(region, bucket):
 def test_unresponsive_member_degrades_sync_bucket_to_async(region, bucket, monkeypatch):
     bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("sync", "local", 30))
     bucket = selectors.get_bucket("photos")
-    assert consistency.write_mode(bucket) == ReplicationMode.SYNCHRONOUS
-    monkeypatch.setattr("replication.log.consistency.silences_seconds", lambda: [31.0])
-    assert consistency.write_mode(bucket) == ReplicationMode.ASYNCHRONOUS
-    assert consistency.degraded_buckets() == ["photos"]
+    assert bucket_consistency.write_mode(bucket) == ReplicationMode.SYNCHRONOUS
+    monkeypatch.setattr(
+        "replication.log.writes.bucket_consistency.silences_seconds", lambda: [31.0]
+    )
+    assert bucket_consistency.write_mode(bucket) == ReplicationMode.ASYNCHRONOUS
+    assert bucket_consistency.degraded_buckets() == ["photos"]
 
 
 def test_unreadable_consistency_setting_falls_back_to_quorum(region, bucket):
     bucket_writes.put_bucket_setting(bucket=bucket, name="consistency", value=json.dumps({"x": 1}))
     bucket = selectors.get_bucket("photos")
-    assert consistency.write_mode(bucket) == ReplicationMode.QUORUM
+    assert bucket_consistency.write_mode(bucket) == ReplicationMode.QUORUM
 
 
 def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
@@ -371,12 +373,12 @@ def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
 def test_member_lanes_are_woken_only_for_newly_failed_member(region, bucket, monkeypatch):
     rung = []
     monkeypatch.setattr(
-        engine.doorbell, "ring", lambda _, *, regions_only=False: rung.append(regions_only)
+        write_modes.doorbell, "ring", lambda _, *, regions_only=False: rung.append(regions_only)
     )
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
     put(bucket, "fails now")
-    links.member_failed("east-3")
+    link_breakers.member_failed("east-3")
     put(bucket, "is known to have failed")
     assert rung == [False, True]

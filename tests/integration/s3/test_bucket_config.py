@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log import bucket_writes
+from replication.log.writes import bucket_writes
 from rs3gw.common import identity
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core.policies.model import Ask, Principal

@@ -11,7 +11,7 @@ from rs3gw.s3 import cors
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import buckets, clock_shards, rows
+from rs3gw.storage import bucket_rows, clock_shards, rows
 
 DOCUMENT = (
     b"<CORSConfiguration><CORSRule><AllowedOrigin>https://*.example</AllowedOrigin>"
@@ -36,7 +36,7 @@ def run(method, body=b""):
 def bucket(db):
     clock_shards.init_clock()
     stamp, _ = rows.take_stamp(0, clock.now_ms())
-    return buckets.insert_bucket(
+    return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )
 

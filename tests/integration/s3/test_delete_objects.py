@@ -5,8 +5,8 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.log import engine, object_writes
 from replication.log.errors import WriteIndeterminate
+from replication.log.writes import object_writes, write_modes
 from replication.models import ReplicationEventRecord
 from rs3gw.s3.objects import delete
 from rs3gw.storage import clock_shards
@@ -49,7 +49,7 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     def unconfirmed(event, **_):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
-    monkeypatch.setattr(engine, "complete", unconfirmed)
+    monkeypatch.setattr(write_modes, "complete", unconfirmed)
     codes = dict.fromkeys("abc", WriteIndeterminate.code) | dict.fromkeys("de", "SlowDown")
     assert results(s3, *"abcde") == ("", codes)
     assert remaining_keys(s3) == "de"

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from replication.log import bucket_writes
-from replication.log.doorbell import Doorbell
-from replication.log.register_writes import delete_register
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import delete_register
 from rs3gw.common import identity
 from rs3gw.notifications import targets
 from rs3gw.notifications.tasks import remove_deleted_accounts

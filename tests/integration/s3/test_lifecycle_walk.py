@@ -8,22 +8,21 @@ from django.conf import settings
 
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
-from replication.log import bucket_writes, consistency, object_writes
 from replication.log.errors import WriteRefused
+from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import tasks
-from rs3gw.s3.lifecycle import run
-from rs3gw.s3.lifecycle import versions as lifecycle_versions
-from rs3gw.s3.lifecycle.core.documents import to_json
-from rs3gw.s3.lifecycle.core.rules import (
+from rs3gw.s3.lifecycle import run, version_groups
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Expiration,
     LifecycleFilter,
     LifecycleRule,
     NoncurrentExpiration,
     Transition,
 )
+from rs3gw.s3.lifecycle.core.lifecycle_xml import to_json
 from rs3gw.s3.lifecycle.run import Position, Walk
-from rs3gw.s3.lifecycle.versions import group_by_key
+from rs3gw.s3.lifecycle.version_groups import group_by_key
 from rs3gw.storage import blobs, clock_shards, listing, selectors, uploads
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import MultipartUpload
@@ -156,7 +155,7 @@ def test_rules_wait_while_writes_are_refused(monkeypatch):
     def refuse(_bucket):
         raise WriteRefused
 
-    monkeypatch.setattr(consistency, "preflight", refuse)
+    monkeypatch.setattr(bucket_consistency, "preflight", refuse)
     assert walk() == Position("photos")
     assert keys(bucket) == ["a"]
 
@@ -165,7 +164,7 @@ def test_concurrently_overwritten_object_does_not_expire(monkeypatch):
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     renewed = []
-    monkeypatch.setattr(consistency, "preflight", lambda _: renewed.append(put(bucket, "a")))
+    monkeypatch.setattr(bucket_consistency, "preflight", lambda _: renewed.append(put(bucket, "a")))
     walk()
     assert [entry.seq for entry in listing.list_keys(bucket=bucket).entries] == [renewed[0].seq]
 
@@ -249,10 +248,10 @@ def test_noncurrent_versions_report_transitioned_storage_class(monkeypatch):
     for _ in range(3):
         put(bucket, "a")
     found = listing.list_versions(bucket=bucket).entries
-    shown = lifecycle_versions.with_storage_classes(bucket, found)
+    shown = version_groups.with_storage_classes(bucket, found)
     classes = [entry.headers.storage_class for entry in shown]
     assert classes == ["STANDARD", "STANDARD", "GLACIER"]
-    assert lifecycle_versions.with_storage_classes(make("other", EXPIRES), found) is found
+    assert version_groups.with_storage_classes(make("other", EXPIRES), found) is found
 
 
 def test_versions_are_batched_by_key_and_count():

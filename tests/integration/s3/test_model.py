@@ -8,7 +8,7 @@ from botocore import xform_name
 from botocore.exceptions import ClientError
 from botocore.model import ListShape, StructureShape
 
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
 from rs3gw.common import identity
 from rs3gw.s3.core import routes
 from rs3gw.s3.operations import OPERATIONS

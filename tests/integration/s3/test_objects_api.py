@@ -7,8 +7,8 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.test import RequestFactory
 
-from replication.log import bucket_writes, object_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock, identity
 from rs3gw.s3.accounts import access_keys

@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
 from cluster import selectors as cluster
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import forget
 from rs3gw.common.web import forwarded

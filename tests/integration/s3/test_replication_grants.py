@@ -8,10 +8,11 @@ from botocore.exceptions import ClientError, EndpointConnectionError
 from django.apps import apps
 
 from cluster import selectors as cluster
-from replication.log import bucket_writes, registers
-from replication.log.doorbell import Doorbell
+from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register, put_register
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
     BucketReplicationConfig,
     Register,
@@ -19,9 +20,11 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import earlier_rules, grant_rows, region_writes, rule_writes
-from replication.regions.grants import services
-from replication.regions.s3_endpoints import endpoint
+from replication.regions import grant_rows
+from replication.regions.connections import region_writes
+from replication.regions.grants import earlier_rules, services
+from replication.regions.rules import rule_writes
+from replication.regions.s3_endpoints import endpoint_client
 from replication.regions.tasks import share_grants
 from rs3gw.common import clock, identity
 from rs3gw.s3.accounts import access_keys, users
@@ -45,7 +48,9 @@ def cloud(monkeypatch):
         if request["Bucket"] not in state.buckets:
             raise ClientError({"Error": {"Code": "404"}}, "HeadBucket")
 
-    monkeypatch.setattr(endpoint, "open_client", lambda _: SimpleNamespace(head_bucket=head_bucket))
+    monkeypatch.setattr(
+        endpoint_client, "open_client", lambda _: SimpleNamespace(head_bucket=head_bucket)
+    )
     return state
 
 
@@ -188,7 +193,9 @@ def test_second_concurrent_claim_of_destination_bucket_is_refused(alice, monkeyp
             assert put(waiting.pop(), rule("cloud/fresh"), bucket="files") is None
         raise ClientError({"Error": {"Code": "404"}}, "HeadBucket")
 
-    monkeypatch.setattr(endpoint, "open_client", lambda _: SimpleNamespace(head_bucket=head_bucket))
+    monkeypatch.setattr(
+        endpoint_client, "open_client", lambda _: SimpleNamespace(head_bucket=head_bucket)
+    )
     assert put(alice, rule("cloud/fresh"))["Code"] == DENIED
     assert stored_rules() == {"files:copy": ("cloud", "fresh", True)}
 

@@ -4,10 +4,11 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.core.filters import ReplicationFilter
-from replication.log import bucket_writes
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
-from replication.regions import region_writes, rule_writes
+from replication.regions.connections import region_writes
+from replication.regions.rules import rule_writes
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 from django.core.management import CommandError, call_command
 
 from cluster import selectors as cluster
-from replication.log.doorbell import Doorbell
+from replication.log.sending.worker_wakeup import Doorbell
 from rs3gw.common import identity
 from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User

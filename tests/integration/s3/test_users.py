@@ -10,13 +10,14 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import selectors as cluster
-from replication.log import bucket_writes, registers
-from replication.log.doorbell import Doorbell
+from replication.log import registers
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes
 from replication.models import Register, ReplicationEventRecord
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import FRESH_SECONDS, forget
 from rs3gw.common.crypto import secretbox
-from rs3gw.s3.accounts import access_keys, cache, users
+from rs3gw.s3.accounts import access_keys, cached_users, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
@@ -65,14 +66,14 @@ def test_root_account_always_exists():
     S3User.objects.all().delete()
     forget()
 
-    assert cache.display_name("root") == "root"
-    assert cache.user("root").is_enabled
+    assert cached_users.display_name("root") == "root"
+    assert cached_users.user("root").is_enabled
     assert users.get_user("root").display_name == "root"
 
 
 def test_new_account_is_replicated_to_other_nodes(alice):
     assert alice.is_account()
-    assert cache.user("alice") == cache.UserFacts(
+    assert cached_users.user("alice") == cached_users.UserFacts(
         "alice", "alice", "Alice A.", "alice@example.com", is_enabled=True
     )
     event = ReplicationEventRecord.objects.get(kind="put_register", key="s3_user/alice")
@@ -90,9 +91,9 @@ def test_id_defaults_to_random_and_display_name_to_id():
 
 def test_user_resolves_to_its_account(bob):
     assert not bob.is_account()
-    assert cache.account_of("bob") == "alice"
-    assert cache.account_of("alice") == "alice"
-    assert cache.account_of("nobody") == "nobody"
+    assert cached_users.account_of("bob") == "alice"
+    assert cached_users.account_of("alice") == "alice"
+    assert cached_users.account_of("nobody") == "nobody"
 
 
 @pytest.mark.parametrize(
@@ -127,7 +128,7 @@ def test_several_users_may_have_no_email():
     users.create_user(user_id="one")
     users.create_user(user_id="two")
 
-    assert cache.find_by_email("") is None
+    assert cached_users.find_by_email("") is None
 
 
 def test_bucket_owner_id_can_only_be_created_as_account(alice):
@@ -141,25 +142,25 @@ def test_bucket_owner_id_can_only_be_created_as_account(alice):
 def test_update_user_changes_name_email_and_enabled_flag(alice):
     users.update_user(alice, display_name="Al", email="al@example.com", is_enabled=False)
 
-    facts = cache.user("alice")
+    facts = cached_users.user("alice")
     assert (facts.display_name, facts.email, facts.is_enabled) == ("Al", "al@example.com", False)
-    assert cache.find_by_email("AL@example.com") == "alice"
-    assert cache.find_by_email("alice@example.com") is None
+    assert cached_users.find_by_email("AL@example.com") == "alice"
+    assert cached_users.find_by_email("alice@example.com") is None
     users.update_user(alice, email="al@example.com", is_enabled=True)
-    assert cache.user("alice").is_enabled
+    assert cached_users.user("alice").is_enabled
 
 
 def test_disabling_account_disables_its_users(bob, alice):
     users.update_user(alice, is_enabled=False)
 
-    assert not cache.user("bob").is_enabled
+    assert not cached_users.user("bob").is_enabled
     assert S3User.objects.get(user_id="bob").is_enabled
 
 
 def test_root_account_can_be_renamed_but_not_deleted():
     users.update_user(users.get_user("root"), display_name="The firm")
 
-    assert cache.display_name("root") == "The firm"
+    assert cached_users.display_name("root") == "The firm"
     with pytest.raises(users.UserConflict, match="cannot be deleted"):
         users.delete_user(users.get_user("root"))
 
@@ -173,8 +174,8 @@ def test_user_is_deleted_only_when_it_owns_nothing(bob, alice):
     access_keys.delete_access_key(key)
     users.delete_user(bob)
 
-    assert cache.user("bob") is None
-    assert not cache.is_known("bob")
+    assert cached_users.user("bob") is None
+    assert not cached_users.is_known("bob")
     with pytest.raises(users.NoSuchUser):
         users.update_user(bob, display_name="Bob")
     bucket = bucket_writes.create_bucket(name="photos", owner="alice")
@@ -182,7 +183,7 @@ def test_user_is_deleted_only_when_it_owns_nothing(bob, alice):
         users.delete_user(alice)
     bucket_writes.delete_bucket(bucket=bucket)
     users.delete_user(alice)
-    assert cache.find_by_email("alice@example.com") is None
+    assert cached_users.find_by_email("alice@example.com") is None
 
 
 def test_user_policy_is_stored_verbatim_replaced_and_deleted(bob):
@@ -228,10 +229,10 @@ def test_replicated_user_change_is_applied(alice):
     value = register_value("alice")
     receive_register("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
 
-    assert cache.user("alice").display_name == "Elsewhere"
+    assert cached_users.user("alice").display_name == "Elsewhere"
     assert users.get_user("alice").policies == {"p": POLICY}
     receive_register("alice", None, seq=2, later_ms=2)
-    assert cache.user("alice") is None
+    assert cached_users.user("alice") is None
 
 
 def test_concurrent_update_does_not_reenable_disabled_user(alice):
@@ -239,10 +240,10 @@ def test_concurrent_update_does_not_reenable_disabled_user(alice):
     users.update_user(alice, is_enabled=False)
     receive_register("alice", {**before, "display_name": "Elsewhere"}, later_ms=60_000)
 
-    assert not cache.user("alice").is_enabled
+    assert not cached_users.user("alice").is_enabled
     known = register_value("alice")
     receive_register("alice", {**known, "is_enabled": True}, seq=2, later_ms=61_000)
-    assert cache.user("alice").is_enabled
+    assert cached_users.user("alice").is_enabled
 
 
 def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
@@ -250,7 +251,7 @@ def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
     receive_register("carol", value)
 
     assert S3User.objects.filter(email="alice@example.com").count() == 2
-    assert cache.find_by_email("alice@example.com") == "carol"
+    assert cached_users.find_by_email("alice@example.com") == "carol"
 
 
 def test_access_key_from_older_release_creates_owner_account(alice):
@@ -259,8 +260,8 @@ def test_access_key_from_older_release_creates_owner_account(alice):
     del value["account"]
     receive_register("OLDER", {**value, "owner": "free text"}, scope="access_key")
 
-    assert cache.user("free text").is_account()
-    assert cache.user("free text").is_enabled
+    assert cached_users.user("free text").is_account()
+    assert cached_users.user("free text").is_enabled
 
 
 def test_access_key_of_unknown_user_creates_no_account(bob):
@@ -272,7 +273,7 @@ def test_access_key_of_unknown_user_creates_no_account(bob):
     receive_register("BOBSKEY", value, scope="access_key")
 
     assert AccessKey.objects.get(access_key_id="BOBSKEY").owner == "bob"
-    assert cache.user("bob") is None
+    assert cached_users.user("bob") is None
 
 
 def test_replicated_access_key_does_not_restore_deleted_account(alice):
@@ -282,7 +283,7 @@ def test_replicated_access_key_does_not_restore_deleted_account(alice):
     users.delete_user(alice)
     receive_register("CONCURRENT", value, scope="access_key")
 
-    assert cache.user("alice") is None
+    assert cached_users.user("alice") is None
 
 
 @pytest.mark.parametrize(
@@ -334,27 +335,27 @@ def test_user_is_cached_for_one_second_and_loaded_in_one_query(alice, monkeypatc
         connection,
     ) as captured:
         for _ in range(50):
-            cache.user("alice")
-            cache.account_of("alice")
-            cache.display_name("alice")
+            cached_users.user("alice")
+            cached_users.account_of("alice")
+            cached_users.display_name("alice")
     S3User.objects.filter(user_id="alice").update(display_name="By the worker")
 
     assert len(captured) == 1
-    assert cache.display_name("alice") == "Alice A."
+    assert cached_users.display_name("alice") == "Alice A."
     now += FRESH_SECONDS
-    assert cache.display_name("alice") == "By the worker"
+    assert cached_users.display_name("alice") == "By the worker"
 
 
 @pytest.mark.parametrize("user_id", ["", "\0", "a" * 10_000, "é", "' OR 1=1 --"])
 def test_malformed_user_id_is_not_found(user_id):
-    assert cache.user(user_id) is None
-    assert cache.display_name(user_id) == user_id
+    assert cached_users.user(user_id) is None
+    assert cached_users.display_name(user_id) == user_id
 
 
 def test_user_lookup_uses_index(alice):
     plan = "EXPLAIN QUERY PLAN " if connection.vendor == "sqlite" else "EXPLAIN "
     with connection.cursor() as cursor:
-        cursor.execute(plan + cache._FIND, ("alice",))
+        cursor.execute(plan + cached_users._FIND, ("alice",))
         text = json.dumps(cursor.fetchall(), default=str)
 
     assert connection.vendor != "sqlite" or "SCAN" not in text
@@ -388,6 +389,6 @@ def test_legacy_owners_become_accounts():
     forget()
 
     assert {user.user_id for user in S3User.objects.all()} == {"root", "old name", "olga"}
-    assert cache.user("old name").is_account()
+    assert cached_users.user("old name").is_account()
     users.update_user(users.get_user("old name"), display_name="New")
-    assert cache.display_name("old name") == "New"
+    assert cached_users.display_name("old name") == "New"

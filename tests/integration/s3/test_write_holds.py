@@ -3,9 +3,10 @@
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.log import object_writes, write_holds
+from replication.log import write_holds
 from replication.log.errors import WritesHeld
-from replication.log.register_writes import delete_register, put_register
+from replication.log.writes import object_writes
+from replication.log.writes.register_writes import delete_register, put_register
 from rs3gw.storage import clock_shards, selectors
 from tests.integration.s3.in_process import client_of_views
 

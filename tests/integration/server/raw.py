@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, field
 
 from rs3gw.server.http import HttpServer, ListenerConfig
-from rs3gw.server.protocol import ServerLimits
+from rs3gw.server.http_limits import ServerLimits
 
 # Only a test that fails waits that long.
 PATIENCE_SECONDS = 50

@@ -8,7 +8,7 @@ from django.test import RequestFactory
 
 from rs3gw.common import process_state
 from rs3gw.common.stopping import StopSignals
-from rs3gw.console import health
+from rs3gw.monitoring import health_checks
 from rs3gw.server import web_process
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder
 from tests.integration.server.test_listener import GET, Gate
@@ -48,7 +48,7 @@ def test_peers_are_notified_before_ports_close(words, settings):
     web_process.retire(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "tell", "stop"]
-    answer = health.ready(RequestFactory().get("/healthz/ready"))
+    answer = health_checks.ready(RequestFactory().get("/healthz/ready"))
     assert (answer.status_code, answer.content) == (503, b"stopping")
 
 

@@ -17,10 +17,11 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.models import PairingInvite, Register, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pairing, pairing_keys, region_rows, region_writes, share_agreements
-from replication.regions.core.pairing import Keys
-from replication.regions.pairing import invite_secrets
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions import pairing_keys, region_rows, share_agreements
+from replication.regions.connections import pairing, region_writes
+from replication.regions.connections.pairing import invite_secrets
+from replication.regions.connections.region_writes import S3Options, save_s3_region
+from replication.regions.core.pairing_tokens import Keys
 from rs3gw.alerts import alert_registers
 from rs3gw.alerts import services as alerts
 from rs3gw.alerts.models import AlertChannel

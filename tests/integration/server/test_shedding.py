@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from rs3gw.server.admission import Admission, AdmissionConfig
+from rs3gw.server.request_admission import Admission, AdmissionConfig
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, wait_until
 from tests.servers import patience
 

@@ -19,7 +19,7 @@ from botocore.config import Config
 from cryptography.hazmat.primitives import serialization
 
 from rs3gw.common.errors import SettingError
-from rs3gw.server.devcluster import certificates
+from rs3gw.server.devcluster import dev_authority
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.tls import Certificate
 from tests.integration.s3.conftest import ACCESS_KEY, ROOT, SECRET_KEY, Node
@@ -33,7 +33,7 @@ BIG_BYTES = 64 * 2**20
 
 @pytest.fixture(scope="session")
 def files(tmp_path_factory):
-    return certificates.make(tmp_path_factory.mktemp("tls"))
+    return dev_authority.make(tmp_path_factory.mktemp("tls"))
 
 
 @pytest.fixture(scope="session")
@@ -355,14 +355,14 @@ def served_certificate(port, trust):
 
 
 def test_renewed_certificate_is_used_and_a_bad_one_is_not(servers, tmp_path):
-    files = certificates.make(tmp_path)
+    files = dev_authority.make(tmp_path)
     certificate = Certificate(str(files.cert), str(files.key))
     port = servers.start(Recorder(), certificate=certificate).port
     anyone = ssl._create_unverified_context()
     first = served_certificate(port, anyone)
     with Client(port, tls=anyone) as client:
         client.ask(GET)
-        certificates.make(tmp_path)
+        dev_authority.make(tmp_path)
         certificate.reload()
         second = served_certificate(port, anyone)
         assert second != first
@@ -378,7 +378,7 @@ def test_invalid_certificate_files_are_named_in_error(tmp_path, files):
         Certificate(str(tmp_path / "none"), str(files.key))
     with pytest.raises(SettingError, match="RS3GW_TLS_KEY=.*cannot be read"):
         Certificate(str(files.cert), str(tmp_path / "none"))
-    other = certificates.make(tmp_path)
+    other = dev_authority.make(tmp_path)
     with pytest.raises(SettingError, match="RS3GW_TLS_KEY"):
         Certificate(str(files.cert), str(other.key))
     sealed = tmp_path / "sealed.key"
@@ -400,7 +400,7 @@ def test_invalid_certificate_files_are_named_in_error(tmp_path, files):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     directory = Path(tmp_path_factory.mktemp("node-tls"))
-    node = Node(certificates.make(directory))
+    node = Node(dev_authority.make(directory))
     node.start()
     yield node
     node.stop()
@@ -466,7 +466,7 @@ def test_node_reads_a_renewed_certificate_at_sighup(node):
     anyone = ssl._create_unverified_context()
     first = served_certificate(node.port, anyone)
     try:
-        certificates.make(directory)
+        dev_authority.make(directory)
         node.process.send_signal(signal.SIGHUP)
         wait_until(lambda: served_certificate(node.port, anyone) != first, "it is renewed")
     finally:

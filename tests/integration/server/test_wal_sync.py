@@ -10,7 +10,7 @@ from django.db import OperationalError
 
 from cluster.transport import PeerClient
 from rs3gw.common import database, identity
-from rs3gw.storage import clock_shards, commit, garbage_collector
+from rs3gw.storage import clock_shards, commit, unused_bodies
 from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
 from tests.integration.server.raw import Recorder
@@ -43,7 +43,7 @@ def test_commits_continue_during_sync_while_external_effects_wait(monkeypatch, s
         waiting.append(pool.submit(count_up))
         wait_until(lambda: count() == 2, seconds=30, what="the second commit")
         waiting.append(pool.submit(peer.send_stream, "PUT", "/", [b"x"], 1))
-        waiting.append(pool.submit(garbage_collector.is_referenced, "0" * 64))
+        waiting.append(pool.submit(unused_bodies.is_referenced, "0" * 64))
         early = wait(waiting, timeout=0.3).done
         is_synced.set()
     assert not early

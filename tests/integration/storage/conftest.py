@@ -7,7 +7,7 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, buckets, clock_shards, commit, rows, versions
+from rs3gw.storage import blobs, bucket_rows, clock_shards, commit, rows, versions
 from rs3gw.storage.core.objects import Entry
 
 collect_ignore = [] if connection.vendor == "sqlite" else ["test_body_lookups.py"]
@@ -21,7 +21,7 @@ def store(db):
 @pytest.fixture
 def bucket(store):
     stamp, _ = rows.take_stamp(0, clock.now_ms())
-    return buckets.insert_bucket(
+    return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )
 

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, file_sums, garbage_collector, rows
+from rs3gw.storage import blobs, file_sums, rows, unused_bodies
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
@@ -69,29 +69,29 @@ def test_body_over_the_limit_is_refused(settings):
 def test_referenced_body_is_never_collected(put):
     put("kept", LARGE)
     for _ in range(3):
-        garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+        unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).exists()
 
 
 def test_unreferenced_body_is_collected_after_grace_period(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    assert garbage_collector.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
+    assert unused_bodies.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
     assert blobs.file_path(LARGE_SHA256).exists()
-    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     with blobs.open_file(LARGE_SHA256) as file:
         assert file.read() == LARGE, "the trash still serves it"
-    assert garbage_collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
+    assert unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
     assert blobs.open_file(LARGE_SHA256) is None
 
 
 def test_body_referenced_again_is_restored_from_trash(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.trash_path(LARGE_SHA256).exists()
     put("back", LARGE)
-    garbage_collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
+    unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
 
 
@@ -99,7 +99,7 @@ def test_unreferenced_inline_bodies_are_collected(put):
     put("kept", b"kept")
     put("gone", b"gone")
     ObjectVersion.objects.filter(key="gone").delete()
-    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert rows.read_inline(hashlib.sha256(b"kept").hexdigest()) == b"kept"
     assert InlineBody.objects.count() == 1
 

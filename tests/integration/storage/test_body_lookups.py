@@ -5,9 +5,9 @@ import re
 from django.db import connection
 
 from replication.log import moved_bodies
-from replication.repair.healing import report, scrub
+from replication.repair.healing import body_health, scrub
 from rs3gw.common import clock
-from rs3gw.storage import garbage_collector, rows
+from rs3gw.storage import rows, unused_bodies
 
 
 def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
@@ -20,10 +20,10 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
         return execute(sql, params, *rest)
 
     with connection.execute_wrapper(record):
-        assert garbage_collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
+        assert unused_bodies.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not moved_bodies.belongs_on_disks(sha256)
         assert scrub.named_size(sha256) is None
-        assert report.shard_loads() == {}
+        assert body_health.shard_loads() == {}
 
     lookups = [
         (sql, params)

@@ -13,17 +13,17 @@ from django.db import transaction
 from rs3gw.common import clock, hlc
 from rs3gw.storage import (
     commit,
+    conflict_strategies,
     conflicts,
-    garbage_collector,
     listing,
-    resolution,
     rows,
     selectors,
+    unused_bodies,
     versions,
 )
-from rs3gw.storage.core.conflicts import entry_from_json, entry_to_json
+from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
+from rs3gw.storage.core.conflict_winner import make_strategy
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, Settlement
-from rs3gw.storage.core.resolution import make_strategy
 from rs3gw.storage.core.siblings import Stamp, in_conflict, join, key_context
 from rs3gw.storage.models import (
     Bucket,
@@ -200,14 +200,14 @@ def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, set
     assert (record.is_standing, record.state) == (False, ConflictState.AUTO)
     far = clock.now() + 10**6
     for _ in range(2):
-        garbage_collector.collect(now=far, grace_seconds=0)
-    assert garbage_collector.is_referenced(mine.sha256)
+        unused_bodies.collect(now=far, grace_seconds=0)
+    assert unused_bodies.is_referenced(mine.sha256)
     kept = {value.actor: conflicts.read_entry(value) for value in record.values.all()}
     assert (kept[mine.actor].sha256, kept[mine.actor].etag) == (mine.sha256, mine.etag)
     settings.RS3GW_CONFLICT_RETENTION_SECONDS = 0
     assert commit.run(conflicts.expire) == 1
     assert not KeptBody.objects.exists()
-    assert not garbage_collector.is_referenced(mine.sha256)
+    assert not unused_bodies.is_referenced(mine.sha256)
 
 
 def test_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
@@ -234,7 +234,7 @@ def test_value_arriving_after_resolution_is_kept(bucket):
     merge_entries(pair[1])
     kept = [conflicts.read_entry(value).sha256 for value in record.values.all()]
     assert kept == [entry.sha256 for entry in pair]
-    assert all(garbage_collector.is_referenced(sha256) for sha256 in kept)
+    assert all(unused_bodies.is_referenced(sha256) for sha256 in kept)
 
 
 def test_conflicts_are_counted_once(bucket):
@@ -273,14 +273,14 @@ def endless(found):
 
 def test_custom_resolver_selects_winner(bucket, settings):
     settings.RS3GW_CONFLICT_RESOLVERS = [f"{__name__}.cheapest", f"{__name__}.endless"]
-    strategy = resolution.checked(make_strategy("custom", f"{__name__}.cheapest"))
+    strategy = conflict_strategies.checked(make_strategy("custom", f"{__name__}.cheapest"))
     assert strategy.version == "1"
     Bucket.objects.update(resolution=strategy.to_text())
     cheap = ObjectHeaders(metadata={"price": "1"})
     merge_entries(entry_of(bucket, 1, 1, 1, headers=cheap), entry_of(bucket, 2, 1, 2))
     assert selectors.find_entry(bucket, "k").actor == 1
-    with pytest.raises(resolution.UnknownResolver, match="more than 50000 steps"):
-        resolution.checked(make_strategy("custom", f"{__name__}.endless"))
+    with pytest.raises(conflict_strategies.UnknownResolver, match="more than 50000 steps"):
+        conflict_strategies.checked(make_strategy("custom", f"{__name__}.endless"))
 
 
 def test_entry_round_trips_through_json(bucket):

@@ -11,24 +11,24 @@ from hypothesis import strategies as st
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
-    attributes,
     blobs,
-    buckets,
+    bucket_rows,
     commit,
     damaged_rows,
     listing,
-    row_sums,
+    row_checks,
     rows,
     selectors,
+    version_attributes,
     versions,
 )
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.attributes import TAGGING, Attribute
+from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo, Settlement
 from rs3gw.storage.core.row_sums import dump, of_row
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion
+from rs3gw.storage.version_attributes import VersionDot
 
 HEADERS = ObjectHeaders(
     content_type="image/jpeg",
@@ -102,7 +102,7 @@ def corrupt_column(column, row_id):
 
 def other_bucket():
     found = Bucket.objects.filter(name="other").first()
-    return found or buckets.insert_bucket(
+    return found or bucket_rows.insert_bucket(
         name="other",
         incarnation="00000000-0000-4000-8000-000000000001",
         owner="root",
@@ -180,12 +180,12 @@ def test_invalid_utf8_is_detected_as_corruption(bucket, entry):
 
 def test_legitimate_updates_keep_row_checksums_valid(bucket, entry):
     tags = Attribute(TAGGING, {"colour": "red", "a": "ä"}, Stamp(9, 9, 2**60))
-    commit.run(lambda: attributes.write(VersionDot(entry.actor, entry.seq), tags))
+    commit.run(lambda: version_attributes.write(VersionDot(entry.actor, entry.seq), tags))
     assert selectors.find_entry(bucket, "k").headers.tags == {"colour": "red", "a": "ä"}
     rows.set_latest(entry.row_id, is_latest=False)
     rows.set_latest(entry.row_id, is_latest=True)
     target = other_bucket()
-    commit.run(lambda: buckets.move_versions(bucket, target, but=VectorClock()))
+    commit.run(lambda: bucket_rows.move_versions(bucket, target, but=VectorClock()))
     assert selectors.find_entry(target, "k").etag == entry.etag
     assert ObjectVersion.objects.exclude(entry_sum=None).exists()
 
@@ -197,21 +197,21 @@ def test_rows_without_checksums_are_served_and_backfilled(bucket, entry):
     with connection.cursor() as cursor:
         cursor.execute("UPDATE storage_objectversion SET headers = %s", [compact])
     assert selectors.find_entry(bucket, "k").headers.owner == "olga"
-    assert row_sums.check_next_rows(0) == (entry.row_id, [])
-    assert row_sums.check_next_rows(entry.row_id) == (0, [])
+    assert row_checks.check_next_rows(0) == (entry.row_id, [])
+    assert row_checks.check_next_rows(entry.row_id) == (0, [])
     (row,) = rows.read_rows([entry.row_id])
     assert of_row(row) == row[24:]
     corrupt_column("etag", entry.row_id)
-    assert row_sums.check_next_rows(0) == (entry.row_id, [entry.row_id])
+    assert row_checks.check_next_rows(0) == (entry.row_id, [entry.row_id])
 
 
 def test_checksum_backfill_waits_while_older_release_may_run(bucket, monkeypatch):
     monkeypatch.setattr(damaged_rows, "sums_begin_at", lambda: clock.now() + 5)
     entry = write(bucket, "k")
-    row_sums.check_next_rows(0)
+    row_checks.check_next_rows(0)
     assert ObjectVersion.objects.get().entry_sum is None
     monkeypatch.undo()
-    assert row_sums.check_next_rows(0) == (entry.row_id, [])
+    assert row_checks.check_next_rows(0) == (entry.row_id, [])
     assert ObjectVersion.objects.get().entry_sum is not None
 
 

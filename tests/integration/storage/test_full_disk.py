@@ -9,7 +9,7 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, disk_reserve, garbage_collector
+from rs3gw.storage import blobs, disk_reserve, unused_bodies
 from rs3gw.storage.errors import StorageFull
 
 
@@ -24,7 +24,7 @@ def test_unreferenced_body_is_collected_early_only_on_full_disk(
     disk = SimpleNamespace(free=free_bytes, total=2**40)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
     for _ in range(2):
-        garbage_collector.make_room(now=clock.now() + age_seconds)
+        unused_bodies.make_room(now=clock.now() + age_seconds)
     assert blobs.has_file(body.sha256_hex) == stays
 
 

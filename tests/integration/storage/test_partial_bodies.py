@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage import blobs, file_sums, garbage_collector
+from rs3gw.storage import blobs, file_sums, unused_bodies
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 
 BODY = bytes(range(256)) * 4096
@@ -82,9 +82,9 @@ def test_concurrent_transfer_of_same_body_is_refused():
 def test_abandoned_partial_body_is_collected():
     path = next(blobs.incoming_directory().iterdir())
     now = path.stat().st_mtime + 100
-    garbage_collector.collect(now=now, grace_seconds=200)
+    unused_bodies.collect(now=now, grace_seconds=200)
     assert blobs.received_bytes(SHA256) == HALF
-    garbage_collector.collect(now=now, grace_seconds=50)
+    unused_bodies.collect(now=now, grace_seconds=50)
     assert blobs.received_bytes(SHA256) == 0
 
 
@@ -94,5 +94,5 @@ def test_renewed_body_is_not_collected():
     os.utime(blobs.file_path(SHA256), (0, 0))
     blobs.renew(SHA256)
     now = blobs.file_path(SHA256).stat().st_mtime
-    garbage_collector.collect(now=now + 10, grace_seconds=50)
+    unused_bodies.collect(now=now + 10, grace_seconds=50)
     assert blobs.file_path(SHA256).exists()

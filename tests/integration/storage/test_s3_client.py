@@ -9,14 +9,14 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from replication.log.errors import DestinationRefused
-from replication.regions.s3_endpoints.endpoint import Access, open_client
+from replication.regions.s3_endpoints.endpoint_client import Access, open_client
 from replication.regions.s3_endpoints.errors import translated
 from rs3gw.common import allowed_addresses
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_of
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.s3_client.multipart_upload import upload_in_parts
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
-from rs3gw.storage.s3_endpoint import S3Endpoint
+from rs3gw.storage.s3_body_client import S3Endpoint
 
 KEYS = {"access_key": "RSKEY", "secret_key": "0" * 30}
 LOCATION = {"Bucket": "bodies", "Key": "large"}

@@ -12,15 +12,16 @@ from django.contrib.auth import get_user_model
 from cluster import selectors as cluster
 from cluster.services import joining
 from replication.jobs import turns
-from replication.log import bodies, bucket_writes, object_writes
-from replication.log.doorbell import Doorbell
+from replication.log import bodies
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register, put_register
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
+from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
-from replication.regions.core.shared_settings import REGION_SCOPE
-from replication.regions.region_writes import S3Options, delete_region, save_s3_region
-from replication.regions.s3_endpoints import buckets
-from replication.repair.healing import worker
+from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
+from replication.regions.core.shares import REGION_SCOPE
+from replication.regions.s3_endpoints import endpoint_connection
+from replication.repair.healing import healing_jobs
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup.keys import BackupKey
@@ -114,7 +115,7 @@ def run(times=1):
 
 def heal():
     for _ in range(3):
-        worker.heal_round()
+        healing_jobs.heal_round()
 
 
 def remote_keys(tier):
@@ -329,7 +330,7 @@ def test_scrub_finds_a_missing_copy(tier, minio):
     put("old/b", DATA[1:])
     run()
     minio.s3.delete_object(Bucket="cold", Key=remote_keys(tier)[0])
-    scrub = worker.start_scrub("test")
+    scrub = healing_jobs.start_scrub("test")
     turns.work_on(scrub, 600)
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
 
@@ -410,7 +411,7 @@ REDUCED = "REDUCED_REDUNDANCY"
 @pytest.fixture
 def far_client(tier):
     """The client that the node uses for the endpoint."""
-    return buckets.connect(ReplicationRegion.objects.get(name="far"), "cold").client
+    return endpoint_connection.connect(ReplicationRegion.objects.get(name="far"), "cold").client
 
 
 def remote_classes(minio, tier):

@@ -6,11 +6,11 @@ from itertools import takewhile
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rs3gw.alerts.core.alert_message import message_id
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Facts, Notification, decide
 from rs3gw.alerts.core.episodes import Span, episodes
 from rs3gw.alerts.core.measures import MEASURES, rounded
-from rs3gw.alerts.core.messages import message_id
-from rs3gw.alerts.core.rules import Rule
 
 START, TICK = 1_000_000.0, 30.0
 # Each value is seen a few times, else hardly one would be high for long enough.

@@ -5,8 +5,8 @@ from itertools import combinations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster.core.copy_sources import Awaited, awaited, awaited_from_label
 from cluster.core.electorate import majority
-from cluster.core.initial_copy import Awaited, awaited, awaited_from_label
 
 NAMES = "abcdefg"
 

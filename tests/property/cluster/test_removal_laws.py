@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.core.removal import Removal, Removals, removals_from_json
+from cluster.core.removed_nodes import Removal, Removals, removals_from_json
 
 removals = st.builds(
     Removal,

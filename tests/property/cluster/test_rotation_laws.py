@@ -5,7 +5,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.core.secret_rotation import GRACE_MS, ClusterSecret, Use, settled, signing, use_of
+from cluster.core.signing_secrets import GRACE_MS, ClusterSecret, Use, settled, signing, use_of
 
 OLD = ClusterSecret(name="old", sealed="x", signs_from_ms=1)
 NEW = ClusterSecret(name="new", sealed="x", made_at_ms=5)

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.core.tokens import (
+from cluster.core.token_states import (
     Candidate,
     JoinToken,
     TokenState,

@@ -10,10 +10,10 @@ import pytest
 from django.db import connection, transaction
 
 from cluster import connections
-from replication.log import drain
-from replication.log.doorbell import Doorbell
-from replication.regions.copying import walk
-from replication.regions.importing import source
+from replication.log.sending import drain
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.regions.copying import compare_and_copy
+from replication.regions.importing import source_bucket
 from rs3gw.celery import app
 from rs3gw.common import database
 from rs3gw.common.cache import Expiring
@@ -38,7 +38,7 @@ def _one_thread(monkeypatch):
     monkeypatch.setattr(commit, "run_soon", _commit_at_once)
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
     monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
-    monkeypatch.setattr(walk, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
     # It watches the file of the test database, which no site uses.
     monkeypatch.setattr(database, "mark", lambda: None)
     get = Expiring.get
@@ -62,7 +62,7 @@ def new_world(transactional_db, _one_thread, first_sites, settings, monkeypatch,
     """A context manager that yields a `World` without buckets."""
     network = Network()
     monkeypatch.setattr(connections, "connect", network.connect)
-    monkeypatch.setattr(source, "connect", network.connect_to_provider)
+    monkeypatch.setattr(source_bucket, "connect", network.connect_to_provider)
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 0
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
     settings.RS3GW_DATA_DIR = tmp_path

@@ -25,11 +25,11 @@ from django.urls import Resolver404, resolve
 
 from cluster.errors import PeerUnreachable
 from replication import tasks
-from replication.log import lanes, operator_actions
+from replication.log.sending import lanes, operator_actions
 from replication.models import CopyJob, Delivery, Lane, PeerLink
-from replication.regions import region_writes
 from replication.regions import tasks as region_tasks
-from replication.regions.importing.source import Source
+from replication.regions.connections import region_writes
+from replication.regions.importing.source_bucket import Source
 from rs3gw.backup import services as backups
 from rs3gw.backup.keys import BackupKey
 from rs3gw.common import clock, identity, process_state
@@ -254,7 +254,7 @@ class Network:
         return made
 
     def connect_to_provider(self, _, bucket):
-        """Replace `replication.regions.importing.source.connect`."""
+        """Replace `replication.regions.importing.source_bucket.connect`."""
         if self.is_cut:
             raise PeerUnreachable("The link is cut.")
         return Source(SimpleNamespace(address=PROVIDER, client=_Provider()), bucket)

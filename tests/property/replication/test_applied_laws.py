@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.core.applied import AppliedRanges
+from replication.log.core.applied_sequences import AppliedRanges
 
 numbers = st.lists(st.integers(1, 25), max_size=30)
 spans = st.lists(st.tuples(st.integers(1, 20), st.integers(0, 6)), max_size=8)

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.core.progress import ranges_of
-from replication.regions.core.replication_status import (
+from replication.log.core.applied_by_all import ranges_of
+from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
     Progress,
     overall,

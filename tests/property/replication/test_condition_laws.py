@@ -8,14 +8,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from replication.core.filters import Facts, ReplicationFilter
-from replication.regions.core.conditions import (
+from replication.regions.rules.core.filter_conditions import (
     Condition,
     Conditions,
     Subject,
     conditions_of,
     filter_of,
 )
-from replication.regions.core.rule_wording import describe_filter
+from replication.regions.rules.core.rule_wording import describe_filter
 
 short = st.sampled_from(["", "a", "b", "a/", "a/b", "x=y", "\n", " a"])
 pairs = st.dictionaries(short, short, max_size=2)

@@ -12,7 +12,7 @@ from hypothesis import find, given, settings
 from hypothesis import strategies as st
 
 from rs3gw.storage.core.conflict_preferences import BadRule, Candidate, choose, parse_rule
-from rs3gw.storage.core.resolution import (
+from rs3gw.storage.core.conflict_winner import (
     BadStrategy,
     ConflictResolution,
     Labels,

@@ -7,7 +7,7 @@ from replication.core.digest import Cause, Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule, by_rank, choose, matches_more
-from replication.regions.core.copies import Answer, judge, sum_of
+from replication.regions.core.copy_comparison import Answer, judge, sum_of
 
 KEYS = st.sampled_from(["a", "a/b", "b", "c", "d"])
 ITEMS = st.builds(

@@ -5,7 +5,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.s3_endpoint import (
+from replication.regions.s3_endpoints.core import (
     Found,
     Identity,
     Listed,

@@ -7,7 +7,7 @@ were sent without a claim.
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.s3_endpoint import (
+from replication.regions.s3_endpoints.core import (
     PIECES_MAX,
     Found,
     Identity,

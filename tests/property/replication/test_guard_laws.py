@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.delete_guard import DeleteCounter, GuardLimits, admit, decide
+from replication.regions.delete_guard.core import DeleteCounter, GuardLimits, admit, decide
 
 LIMITS = st.builds(
     GuardLimits,

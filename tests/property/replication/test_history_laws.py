@@ -5,7 +5,7 @@ import math
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.link_history import Ages, Figures, in_a_row, together
+from replication.core.link_figures import Ages, Figures, in_a_row, together
 
 seconds = st.floats(min_value=0.0, max_value=1e7)
 counts = st.integers(min_value=0, max_value=10**12)

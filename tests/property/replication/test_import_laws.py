@@ -3,7 +3,13 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.imports import Held, Listed, Step, missing_versions, next_step
+from replication.regions.importing.core.import_plan import (
+    Held,
+    Listed,
+    Step,
+    missing_versions,
+    next_step,
+)
 
 KEY = "k"
 TAGS = ["a" * 32, "b" * 32, "c" * 32]

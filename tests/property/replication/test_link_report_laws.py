@@ -6,7 +6,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.log.core.link_reports import LinkStatus, ReportedLink, links_from_json, of_region
+from replication.log.core.link_report_format import (
+    LinkStatus,
+    ReportedLink,
+    links_from_json,
+    of_region,
+)
 
 names = st.text(min_size=1, max_size=63)
 counts = st.integers(min_value=0, max_value=2**50)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.pairing import BadToken, Keys, PairingToken
+from replication.regions.core.pairing_tokens import BadToken, Keys, PairingToken
 
 texts = st.text(min_size=1, max_size=20)
 moments = st.integers(0, 200)

@@ -5,8 +5,7 @@ from collections import defaultdict
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from replication.log.core.applied import AppliedRanges
-from replication.log.core.progress import (
+from replication.log.core.applied_by_all import (
     Limits,
     MemberProgress,
     common_progress,
@@ -16,7 +15,8 @@ from replication.log.core.progress import (
     ranges_of,
     remote_writers,
 )
-from replication.repair.core.returned_members import Answer, Fate, Known, ReturnedValue, judge
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.repair.core.rejoin_decisions import Answer, Fate, Known, ReturnedValue, judge
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, winner
 

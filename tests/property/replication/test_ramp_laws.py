@@ -3,7 +3,13 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.core.pacing import RampLimits, Window, after_batch, after_busy, recovering
+from replication.log.core.batch_size_and_backoff import (
+    RampLimits,
+    Window,
+    after_batch,
+    after_busy,
+    recovering,
+)
 
 LIMITS = RampLimits()
 steps = st.lists(st.tuples(st.floats(0, 10), st.sampled_from(["quick", "slow", "busy"])))

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.jobs import Wish, seconds_left, share_done, state_of, worker_of
+from replication.core.job_state import Wish, seconds_left, share_done, state_of, worker_of
 
 NODES = st.frozensets(st.sampled_from([f"node-{n}" for n in range(9)]), min_size=1)
 NAMES = st.text(max_size=20)

@@ -14,7 +14,7 @@ from replication.core.rules import (
     choose_leaving,
     facts_of,
 )
-from replication.regions.core.rewriting import (
+from replication.regions.transforms.core.event_rewriting import (
     BadTransform,
     Passage,
     check_rule,

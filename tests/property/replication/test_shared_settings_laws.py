@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.core.rules import Rule
-from replication.regions.core.shared_settings import (
+from replication.regions.core.shares import (
     HOMED,
     REGION_SCOPE,
     RULE_SCOPE,

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core import conflict_choices
-from replication.regions.core.conflict_choices import (
+from replication.regions.conflicts import core as conflict_choices
+from replication.regions.conflicts.core import (
     KEY_BYTES_MAX,
     Line,
     difference,

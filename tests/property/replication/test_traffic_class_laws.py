@@ -5,7 +5,7 @@ import heapq
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.log.core.traffic_classes import (
+from replication.log.core.bandwidth_shares import (
     BURST_SECONDS,
     WEIGHTS,
     Bound,

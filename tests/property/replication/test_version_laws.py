@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.attributes import (
+from rs3gw.storage.core.attribute_merging import (
     COMPLIANCE,
     RETENTION,
     TAGGING,

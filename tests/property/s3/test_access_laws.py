@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from rs3gw.s3.core.policies.acl import ALL_USERS, AUTHENTICATED_USERS, PERMISSIONS, Acl, Grant
 from rs3gw.s3.core.policies.decision import Question, decide
-from rs3gw.s3.core.policies.documents import parse_bucket_policy, parse_user_policy
 from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.s3.core.policies.ownership import OWNERSHIPS, PublicAccessBlock
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
 
 ACTIONS = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket", "s3:GetObjectAcl"]
 PEOPLE = [Principal(), Principal("1", "1"), Principal("1", "u", "bob"), Principal("2", "2"),

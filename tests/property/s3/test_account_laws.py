@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import POLICY_BYTES_MAX
+from rs3gw.s3.core.policies.policy_parser import POLICY_BYTES_MAX
 
 IDS = st.from_regex(r"[A-Za-z0-9_.@=+-]{1,64}", fullmatch=True)
 JSON = st.recursive(

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rs3gw.s3.lifecycle.core.rules import (
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
     DeletionKind,
     Expiration,
     LifecycleFilter,

@@ -7,8 +7,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import Ask, Policy, Principal
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.s3.core.policies.wildcard import compile_pattern, no_variables
 
 PATTERNS = st.text("ab*?", max_size=12)

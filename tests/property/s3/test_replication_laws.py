@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Rule
 from rs3gw.s3.replication_rules.core.conversion import documents_of
-from rs3gw.s3.replication_rules.core.documents import (
+from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentFilter,
     DocumentRule,
     Switch,
@@ -17,7 +17,7 @@ from rs3gw.s3.replication_rules.core.documents import (
     replication_xml,
     to_json,
 )
-from rs3gw.s3.replication_rules.core.plan import Destinations, plan_put
+from rs3gw.s3.replication_rules.core.rule_changes import Destinations, plan_put
 
 # Where a bucket goes in each region: all of its rules lead to one bucket there.
 REGIONS = {"ap-south-1": "photos", "eu-west-1": "copies"}

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from rs3gw.server.devcluster import certificates
+from rs3gw.server.devcluster import dev_authority
 from tests.clients import matrix, report
 from tests.clients.compare import same
 from tests.clients.matrix import Result
@@ -116,7 +116,7 @@ def test_mismatch_message_is_truncated():
 
 
 def test_certificate_covers_loopback_and_bucket_hostnames(tmp_path):
-    ca, cert, key = astuple(certificates.make(tmp_path))
+    ca, cert, key = astuple(dev_authority.make(tmp_path))
     ssl.create_default_context(cafile=ca)
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(cert, key)
     assert key.stat().st_mode & 0o077 == 0

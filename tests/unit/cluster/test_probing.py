@@ -4,7 +4,7 @@ import random
 from datetime import UTC, datetime, timedelta
 
 from cluster.core.node import Liveness
-from cluster.core.probing import FLAP_WINDOW, HOLD, HOLD_MAX, choose_helpers, held_until
+from cluster.core.probe_helpers import FLAP_WINDOW, HOLD, HOLD_MAX, choose_helpers, held_until
 from tests.unit.cluster.nodes import info
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

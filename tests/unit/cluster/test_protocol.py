@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.core import protocol
+from cluster.core import protocol_versions
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ from cluster.core import protocol
     ],
 )
 def test_highest_common_protocol_version_is_chosen(monkeypatch, own, theirs, version):
-    monkeypatch.setattr(protocol, "OLDEST", own[0])
-    monkeypatch.setattr(protocol, "NEWEST", own[1])
+    monkeypatch.setattr(protocol_versions, "OLDEST", own[0])
+    monkeypatch.setattr(protocol_versions, "NEWEST", own[1])
 
-    assert protocol.agreed(theirs) == version
+    assert protocol_versions.agreed(theirs) == version

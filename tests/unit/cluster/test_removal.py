@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.core.membership import MalformedMessage
-from cluster.core.removal import Removal, Removals, removals_from_json
+from cluster.core.removed_nodes import Removal, Removals, removals_from_json
 
 GONE = Removal(node_id="node-2", actor=512, epoch=3, removed_by="ann on node-1", at_ms=5)
 

@@ -1,6 +1,6 @@
 """Settings that nodes of a region tell each other, and where they differ."""
 
-from cluster.core.shared_settings import describe, differences, from_label, to_label
+from cluster.core.region_wide_settings import describe, differences, from_label, to_label
 
 QUORUM = {"MODE": "quorum", "FACTOR": "3"}
 

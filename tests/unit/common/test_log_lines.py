@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from rs3gw.common.logs import request_ids
-from rs3gw.common.logs.log_lines import JsonFormatter, LineFormatter, fields
+from rs3gw.common.logs.log_format import JsonFormatter, LineFormatter, fields
 
 HOSTILE = [
     'a\n{"level":"error","message":"forged"}',

@@ -5,10 +5,10 @@ from math import prod
 
 import pytest
 
+from rs3gw.alerts.core.alert_rules import DEFAULTS, check
 from rs3gw.alerts.core.decisions import Facts, Notification, Standing, decide
 from rs3gw.alerts.core.episodes import Span
 from rs3gw.alerts.core.measures import Unit
-from rs3gw.alerts.core.rules import DEFAULTS, check
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
 from tests.monitoring import alerts

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.log.errors import ControlError, StaleEdit, WriteIndeterminate, WriteRefused
-from rs3gw.console.api.problems import handle, status_of
+from rs3gw.common.rest.api_errors import handle, status_of
 from rs3gw.storage import errors
 
 

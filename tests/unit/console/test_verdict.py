@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from rs3gw.console.core.findings import Signals, list_problems, since_text, verdict
-from rs3gw.console.core.overview_states import LinkFacts, LinkState, NodeFacts
+from rs3gw.console.core.headline_and_findings import Signals, list_problems, since_text, verdict
+from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 NOW = datetime(2026, 11, 23, 15, 0, tzinfo=UTC)
 

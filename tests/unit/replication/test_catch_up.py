@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.core.applied import AppliedRanges
-from replication.repair.core.catch_up import (
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.repair.core.catch_up_state import (
     ALONE_SECONDS_MAX,
     MOMENT_SECONDS,
     QUESTIONS_MAX,

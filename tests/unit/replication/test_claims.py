@@ -1,7 +1,7 @@
 """Claims on keys: one holder at a time, with an expiry."""
 
-from replication.log import quorum_reads
-from replication.log.quorum_reads import CLAIM_SECONDS, Claims
+from replication.log.writes import quorum_reads
+from replication.log.writes.quorum_reads import CLAIM_SECONDS, Claims
 
 
 def test_claimed_key_is_not_granted_to_others():

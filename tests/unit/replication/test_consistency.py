@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.core.config import ReplicationMode
-from replication.log.core.consistency import (
+from replication.log.core.consistency_levels import (
     DEFAULT,
     BadConsistency,
     Consistency,

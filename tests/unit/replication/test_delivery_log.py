@@ -3,9 +3,9 @@
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log import deliveries
-from replication.log.core.lanes import ParkPlan, RetryPlan, Settlement
+from replication.log.core.batch_results import ParkPlan, RetryPlan, Settlement
 from replication.log.event_log import LogEntry
+from replication.log.sending import deliveries
 from replication.models import Lane
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
@@ -30,7 +30,7 @@ def lines(caplog):
     def write(count, **settled):
         chosen = [entry(position) for position in range(1, count + 1)]
         plain = {"cursor": count, "acked": (), "retry": (), "parked": ()}
-        with caplog.at_level("INFO", "replication.log.deliveries"):
+        with caplog.at_level("INFO", "replication.log.sending.deliveries"):
             caplog.clear()
             deliveries.log_sent(
                 LANE, dict(enumerate(chosen, 1)), Settlement(**plain | settled), clock.monotonic()

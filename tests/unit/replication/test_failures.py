@@ -5,7 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from replication.core.failures import CATALOGUE, Cause, Page, advice_on, explain, read, reason_text
+from replication.core.failure_causes import (
+    CATALOGUE,
+    Cause,
+    Page,
+    advice_on,
+    explain,
+    read,
+    reason_text,
+)
 from replication.log.core.circuit_breaker import Outcome
 
 ROOT = Path(__file__).resolve().parents[3]

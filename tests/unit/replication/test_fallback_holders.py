@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.core.consistency import takers
+from replication.log.core.consistency_levels import takers
 
 ORDER = ["a", "b", "c", "d"]
 

@@ -2,8 +2,13 @@
 
 import pytest
 
-from replication.regions.core import imports
-from replication.regions.core.imports import BadListing, Listed, check_page, piece_bytes
+from replication.regions.importing.core import import_plan
+from replication.regions.importing.core.import_plan import (
+    BadListing,
+    Listed,
+    check_page,
+    piece_bytes,
+)
 
 MIB = 2**20
 MULTIPART = "0" * 32 + "-3"
@@ -29,14 +34,17 @@ def test_listing_page_that_makes_no_progress_is_rejected(page):
 
 
 def test_invalid_keys_are_reported_and_metadata_is_sanitized():
-    assert imports.problem_of("../../etc/passwd") == ""
+    assert import_plan.problem_of("../../etc/passwd") == ""
     for key in ("", "a\x00b", "ä" * 513, "\ud800"):
-        assert imports.problem_of(key)
-    assert imports.clean_tag('"ABC"') == "" and imports.clean_tag(f'"{MULTIPART}"') == MULTIPART
+        assert import_plan.problem_of(key)
+    assert (
+        import_plan.clean_tag('"ABC"') == ""
+        and import_plan.clean_tag(f'"{MULTIPART}"') == MULTIPART
+    )
     found = {"Name": "Gr\xc3\xbc\xc3\x9fe", "x": "=?UTF-8?Q?=C3=A4?=", "a b": "1", "own": "2"}
-    assert imports.clean_metadata(found, "own") == {"name": "Grüße", "x": "ä"}
-    assert imports.clean_metadata({"x": "a\r\nSet-Cookie: b"}, "") == {"x": "a Set-Cookie: b"}
-    assert imports.clean_metadata({"x": "y" * 9000}, "") is None
+    assert import_plan.clean_metadata(found, "own") == {"name": "Grüße", "x": "ä"}
+    assert import_plan.clean_metadata({"x": "a\r\nSet-Cookie: b"}, "") == {"x": "a Set-Cookie: b"}
+    assert import_plan.clean_metadata({"x": "y" * 9000}, "") is None
 
 
 def test_part_size_follows_source_when_known():

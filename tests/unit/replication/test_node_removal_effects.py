@@ -1,8 +1,8 @@
 """The preview shown before a node leaves or is removed."""
 
 from replication.log.core.body_placement import Load, Move
-from replication.regions.core.node_removal import Facts, Step, effects
-from replication.regions.core.outage import Outage
+from replication.regions.outages.core.outage_effects import Outage
+from replication.regions.outages.core.removal_effects import Facts, Step, effects
 
 GIB = 2**30
 

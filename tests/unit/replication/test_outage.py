@@ -4,7 +4,7 @@ from cluster.core.config import ReplicationMode
 from cluster.core.electorate import Electorate
 from cluster.core.placement import Member
 from replication.log.core.body_placement import Load, Plan
-from replication.regions.core.outage import (
+from replication.regions.outages.core.outage_effects import (
     Backlog,
     BucketFacts,
     RegionFacts,

@@ -5,9 +5,13 @@ from itertools import product
 
 import pytest
 
-from replication.regions.core.policy_fitting import Renaming, fit, fit_from_unknown_source
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
+from replication.regions.transforms.core.policy_rewriting import (
+    Renaming,
+    fit,
+    fit_from_unknown_source,
+)
 from rs3gw.s3.core.policies.model import Ask, Principal
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 
 ANN = Principal("acme", "u1", "ann")
 ARN = "arn:aws:s3:::"

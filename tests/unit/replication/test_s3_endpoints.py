@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError, ParamValidatio
 from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
-from replication.log.links import outcome_of
+from replication.log.sending.link_breakers import outcome_of
 from replication.regions.core.region_checks import Verdict, clock_check, worst
 from replication.regions.s3_endpoints.errors import classify, translated
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of

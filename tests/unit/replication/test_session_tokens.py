@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.session_tokens import WRITERS_MAX, MalformedToken, is_met, parse_token
+from replication.log.writes.session_tokens import WRITERS_MAX, MalformedToken, is_met, parse_token
 
 NUMBERS = st.integers(0, 2**63 - 1)
 

@@ -9,8 +9,8 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.region import ReplicationRegion, elected_order, route_order
 from replication.core.vector_clock import Causality, VectorClock
-from replication.log.core.consistency import acks_needed
-from replication.log.selectors import LagSummary
+from replication.log.core.consistency_levels import acks_needed
+from replication.log.status.selectors import LagSummary
 from rs3gw.storage.core.siblings import Sibling, Stamp
 
 US = ReplicationRegion(id="us-east-1", endpoint="https://rs3gw-us-east.example.com", priority=1)

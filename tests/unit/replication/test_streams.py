@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.core.traffic_classes import LARGE, rule_of, small_stream, stream_of
+from replication.log.core.bandwidth_shares import LARGE, rule_of, small_stream, stream_of
 
 INLINE = 16 * 1024
 MIB = 1024 * 1024

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from replication.regions.core.canaries import Evidence, Limits, judge
+from replication.regions.sync_status.core.in_sync import Evidence, Limits, judge
 
 LIMITS = Limits(compared_seconds=3600, canary_seconds=150)
 GOOD = Evidence(compared_age_seconds=100, is_equal=True, canary_age_seconds=10)

@@ -1,6 +1,6 @@
 """Rules of several regions together."""
 
-from replication.regions.core.topology import Edge, Place, lossy_ring, warnings
+from replication.regions.sync_status.core.rule_loops import Edge, Place, lossy_ring, warnings
 
 A, B, C = (Place(region, "photos") for region in ("a", "b", "c"))
 

@@ -5,8 +5,15 @@ import pytest
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
-from replication.regions.core.trace import Answer, Leg, LegState, Served, ServedKind, verdict
-from replication.regions.core.trace_summary import explain
+from replication.regions.tracing.core.key_locations import (
+    Answer,
+    Leg,
+    LegState,
+    Served,
+    ServedKind,
+    verdict,
+)
+from replication.regions.tracing.core.trace_summary import explain
 from rs3gw.common import hlc
 
 # 2026-12-17 10:30:00 UTC.

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from replication.regions.core.timeline import is_readable, steps
-from replication.regions.core.trace import Leg, LegState, Served, ServedKind
-from replication.regions.core.trace_summary import summarise
+from replication.regions.tracing.core.key_locations import Leg, LegState, Served, ServedKind
+from replication.regions.tracing.core.timeline import is_readable, steps
+from replication.regions.tracing.core.trace_summary import summarise
 
 OLD = Served(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
 NEW = Served(actor=256, seq=2, hlc=2 << 16, version_id="v2", kind=ServedKind.OBJECT)

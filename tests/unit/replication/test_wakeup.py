@@ -3,13 +3,13 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from replication.log import doorbell
+from replication.log.sending import worker_wakeup
 
 
 def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
     settings.RS3GW_DATA_DIR = tmp_path
     # A worker that is not woken runs out of time before it looks again.
-    monkeypatch.setattr(doorbell, "POLL_SECONDS", 30)
+    monkeypatch.setattr(worker_wakeup, "POLL_SECONDS", 30)
     has_looked, log = threading.Semaphore(0), []
 
     def has_grown():
@@ -20,15 +20,15 @@ def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
     with ThreadPoolExecutor(2) as pool:
         waiting = []
         for _ in range(2):
-            waiting.append(pool.submit(doorbell.wait_until, has_grown, 0, 30))
+            waiting.append(pool.submit(worker_wakeup.wait_until, has_grown, 0, 30))
             assert has_looked.acquire(timeout=30)
         log.append("event")
-        doorbell.wake(0)
+        worker_wakeup.wake(0)
         assert [one.result() for one in waiting] == [True, True]
 
 
 def test_without_a_pipe_the_log_is_polled(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path / "missing"
-    doorbell.wake(0)
-    assert doorbell.wait_until([True, False].pop, 0, 30)
-    assert not doorbell.wait_until(bool, 0, 0.01)
+    worker_wakeup.wake(0)
+    assert worker_wakeup.wait_until([True, False].pop, 0, 30)
+    assert not worker_wakeup.wait_until(bool, 0, 0.01)

@@ -7,9 +7,9 @@ import pytest
 from rs3gw.s3.core.policies.acl import ALL_USERS, AUTHENTICATED_USERS, Acl, Grant, canned_acl
 from rs3gw.s3.core.policies.actions import actions_of
 from rs3gw.s3.core.policies.decision import BUCKET_PERMISSIONS, OBJECT_PERMISSIONS, Question, decide
-from rs3gw.s3.core.policies.documents import parse_bucket_policy, parse_user_policy
 from rs3gw.s3.core.policies.model import ANONYMOUS, Principal
 from rs3gw.s3.core.policies.ownership import PublicAccessBlock
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
 
 OWNER = Principal("owner", "owner")
 ANN = Principal("owner", "AIDAANN", "ann")

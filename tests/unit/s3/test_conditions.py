@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rs3gw.s3.core import conditions, ranges
-from rs3gw.s3.core.conditions import parse_http_date
+from rs3gw.s3.core import conditional_requests, ranges
+from rs3gw.s3.core.conditional_requests import parse_http_date
 from rs3gw.s3.core.errors import S3Error
 
 # With a fraction, as objects have it and headers do not.
@@ -32,7 +32,7 @@ def read(**headers):
     """Return 200, 304 or 412, as a GET with these headers is answered."""
     sent = {name.replace("_", "-"): value for name, value in headers.items()}
     try:
-        is_sent = conditions.check_read(sent, etag="abc", last_modified=WRITTEN)
+        is_sent = conditional_requests.check_read(sent, etag="abc", last_modified=WRITTEN)
     except S3Error as error:
         assert error.code == "PreconditionFailed"
         return 412
@@ -40,7 +40,9 @@ def read(**headers):
 
 
 def is_range_sent(value):
-    return conditions.is_range_wanted({"if-range": value}, etag="abc", last_modified=WRITTEN)
+    return conditional_requests.is_range_wanted(
+        {"if-range": value}, etag="abc", last_modified=WRITTEN
+    )
 
 
 @pytest.mark.parametrize(
@@ -157,14 +159,14 @@ def test_unsatisfiable_range_error_includes_object_size(header, size_bytes):
 
 def test_conditional_delete_accepts_http_and_iso_dates():
     for text in (SAME, "Fri Jan  2 03:04:05 2026", "2026-01-02T03:04:05Z", "2026-01-02T03:04:05"):
-        wanted = conditions.DeleteConditions(last_modified=text)
-        conditions.check_delete(wanted, etag="abc", last_modified=WRITTEN, size_bytes=0)
+        wanted = conditional_requests.DeleteConditions(last_modified=text)
+        conditional_requests.check_delete(wanted, etag="abc", last_modified=WRITTEN, size_bytes=0)
     with pytest.raises(S3Error):
         late = WRITTEN + timedelta(seconds=1)
-        conditions.check_delete(wanted, etag="abc", last_modified=late, size_bytes=0)
+        conditional_requests.check_delete(wanted, etag="abc", last_modified=late, size_bytes=0)
 
 
 def test_failed_condition_is_named_in_the_error():
     with pytest.raises(S3Error) as caught:
-        conditions.check_write({"if-none-match": "*"}, current_etag="abc")
+        conditional_requests.check_write({"if-none-match": "*"}, current_etag="abc")
     assert caught.value.message == "The condition If-None-Match does not hold."

@@ -10,7 +10,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rs3gw.s3.core import chunked_bodies, conditions, names, ranges, routes, signature_v4, xml
+from rs3gw.s3.core import (
+    chunked_bodies,
+    conditional_requests,
+    name_checks,
+    ranges,
+    routes,
+    signature_v4,
+    xml,
+)
 from rs3gw.s3.core.errors import S3Error, error_xml
 from rs3gw.storage.core import checksums
 
@@ -50,7 +58,7 @@ def test_range_past_end_is_refused(header):
 
 def read(**headers):
     given_headers = {name.replace("_", "-"): value for name, value in headers.items()}
-    return conditions.check_read(given_headers, etag="abc", last_modified=NOW)
+    return conditional_requests.check_read(given_headers, etag="abc", last_modified=NOW)
 
 
 def test_read_preconditions_are_evaluated():
@@ -72,19 +80,19 @@ def test_if_match_takes_precedence_over_if_unmodified_since():
 
 
 def test_write_preconditions_are_evaluated():
-    conditions.check_write({"if-none-match": "*"}, current_etag=None)
-    conditions.check_write({"if-match": '"abc"'}, current_etag="abc")
+    conditional_requests.check_write({"if-none-match": "*"}, current_etag=None)
+    conditional_requests.check_write({"if-match": '"abc"'}, current_etag="abc")
     with refused("PreconditionFailed"):
-        conditions.check_write({"if-none-match": "*"}, current_etag="abc")
+        conditional_requests.check_write({"if-none-match": "*"}, current_etag="abc")
     with refused("PreconditionFailed"):
-        conditions.check_write({"if-match": '"x"'}, current_etag="abc")
+        conditional_requests.check_write({"if-match": '"x"'}, current_etag="abc")
     with refused("NoSuchKey"):
-        conditions.check_write({"if-match": '"x"'}, current_etag=None)
+        conditional_requests.check_write({"if-match": '"x"'}, current_etag=None)
 
 
 @pytest.mark.parametrize("name", ["abc", "a.b-c", "0ab", "a" * 63])
 def test_valid_bucket_names_are_accepted(name):
-    names.check_bucket_name(name)
+    name_checks.check_bucket_name(name)
 
 
 @pytest.mark.parametrize(
@@ -92,15 +100,15 @@ def test_valid_bucket_names_are_accepted(name):
 )
 def test_invalid_bucket_names_are_refused(name):
     with refused("InvalidBucketName"):
-        names.check_bucket_name(name)
+        name_checks.check_bucket_name(name)
 
 
 def test_key_length_limit_counts_bytes():
-    names.check_key("é" * 512)
+    name_checks.check_key("é" * 512)
     with refused("KeyTooLongError"):
-        names.check_key("é" * 513)
+        name_checks.check_key("é" * 513)
     with refused("InvalidArgument"):
-        names.check_key("a\x00b")
+        name_checks.check_key("a\x00b")
 
 
 @pytest.mark.parametrize(

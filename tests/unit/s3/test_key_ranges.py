@@ -5,9 +5,9 @@ import json
 import pytest
 
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.policies.documents import parse_user_policy
 from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all
 from rs3gw.s3.core.policies.model import Principal
+from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 
 EVERYTHING = ("Allow", "Resource", "*")
 

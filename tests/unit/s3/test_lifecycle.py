@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from rs3gw.s3.lifecycle.core.rules import (
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
     DeletionKind,
     Expiration,
     LifecycleFilter,

@@ -8,14 +8,14 @@ import pytest
 
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.core.documents import from_json, lifecycle_xml, parse_lifecycle, to_json
-from rs3gw.s3.lifecycle.core.rules import (
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Expiration,
     LifecycleFilter,
     LifecycleRule,
     NoncurrentExpiration,
     Transition,
 )
+from rs3gw.s3.lifecycle.core.lifecycle_xml import from_json, lifecycle_xml, parse_lifecycle, to_json
 
 DATE = datetime(2017, 9, 27, tzinfo=UTC)
 DAYS = "<Expiration><Days>1</Days></Expiration>"

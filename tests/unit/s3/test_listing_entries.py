@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from rs3gw.common import clock, hlc
 from rs3gw.s3 import response
 from rs3gw.s3.core import xml
-from rs3gw.s3.objects.listing import contents, iso_ms
+from rs3gw.s3.objects.list_operations import contents, iso_ms
 from rs3gw.storage.listing import Listed
 
 YEAR_2100_MS = 4_102_444_800_000

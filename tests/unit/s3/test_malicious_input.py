@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from rs3gw.common.logs.log_lines import LineFormatter
+from rs3gw.common.logs.log_format import LineFormatter
 from rs3gw.s3.core import signature_v4, xml
 from rs3gw.s3.core.errors import S3Error
 

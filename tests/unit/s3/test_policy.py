@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from rs3gw.s3.core.policies.documents import parse_bucket_policy, parse_user_policy
 from rs3gw.s3.core.policies.model import ANONYMOUS, Ask, Principal, is_public
+from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
 
 OWNER = Principal("111122223333", "111122223333")
 OTHER = Principal("444455556666", "444455556666")

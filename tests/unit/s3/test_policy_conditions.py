@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.s3.core.policies.conditions import OPERATORS, compile_condition
+from rs3gw.s3.core.policies.condition_operators import OPERATORS, compile_condition
 from rs3gw.s3.core.policies.wildcard import no_variables
 
 NEGATED = sorted(name for name, (_, negated) in OPERATORS.items() if negated)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import (
+from rs3gw.s3.core.policies.policy_parser import (
     POLICY_BYTES_MAX,
     parse_bucket_policy,
     parse_user_policy,

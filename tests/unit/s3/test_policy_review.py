@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rs3gw.s3.core.policies import action_names, review
-from rs3gw.s3.core.policies.documents import PolicyError, parse_bucket_policy
+from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy
 from rs3gw.s3.core.policies.templates import (
     BUCKET_TEMPLATES,
     TEMPLATES,

@@ -3,7 +3,7 @@
 import pytest
 
 from rs3gw.s3.core import presigned_urls, routes, signature_v4
-from rs3gw.s3.core.policies.documents import parse_user_policy
+from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 from rs3gw.s3.core.policies.templates import TEMPLATES, describe, policy_text
 
 

@@ -8,7 +8,7 @@ import pytest
 from rs3gw.s3.tiers.core import blocks
 from rs3gw.s3.tiers.core.blocks import BLOCK_BYTES, FRAME_BYTES
 from rs3gw.s3.tiers.core.copies import Use, may_delete
-from rs3gw.storage.core.attributes import TIER, Attribute, Mark, supersedes
+from rs3gw.storage.core.attribute_merging import TIER, Attribute, Mark, supersedes
 from rs3gw.storage.core.siblings import Stamp
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from replication import log
 from rs3gw.s3.objects import multipart
-from rs3gw.storage.core import listing
+from rs3gw.storage.core import key_order
 
 BATCH = 3
 
@@ -39,7 +39,7 @@ def fill(monkeypatch):
 
     def run(uploads, limit, key_marker="", id_marker=""):
         monkeypatch.setattr(log.multipart_uploads, "gather_uploads", uploads.gather)
-        page = listing.Page(keys_max=limit)
+        page = key_order.Page(keys_max=limit)
         multipart._fill(None, page, "", "/", key_marker, id_marker)
         return page
 

@@ -3,7 +3,7 @@
 import pytest
 
 from rs3gw.server.app import is_s3_request
-from rs3gw.server.protocol import Request
+from rs3gw.server.http_limits import Request
 
 SIGNED = {"authorization": "AWS4-HMAC-SHA256 Credential=a"}
 

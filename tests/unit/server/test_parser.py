@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.parser import RequestParser
-from rs3gw.server.protocol import ServerLimits
 
 HEAD = b"GET /a HTTP/1.1\r\nHost: a\r\n"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.storage.core.names import RESERVED_NAMES, check_bucket_name
+from rs3gw.storage.core.bucket_name_rules import RESERVED_NAMES, check_bucket_name
 
 
 @pytest.mark.parametrize("name", ["abc", "my-bucket", "my.bucket.2", "1st", "a" * 63])

@@ -8,7 +8,7 @@ extension is marked with the region that keeps the lock.
 from collections.abc import Mapping
 from typing import Any
 
-from rs3gw.storage.core.attributes import COMPLIANCE, LEGAL_HOLD, RETENTION
+from rs3gw.storage.core.attribute_merging import COMPLIANCE, LEGAL_HOLD, RETENTION
 
 KEPT_BY = "kept_by"
 Lock = Mapping[str, Any]

@@ -13,8 +13,8 @@ from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SETTING_RATE
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
+from rs3gw.minio.import_report import Report
 from rs3gw.minio.import_request import FIELDS, Order
-from rs3gw.minio.report import Report
 
 AS_GIVEN = ("endpoint", "access_key", "name", "prefix", "signing_region", "with_root_key")
 

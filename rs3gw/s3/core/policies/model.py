@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol
 
-from rs3gw.s3.core.policies.conditions import Arn, Check, Condition, Network, Text
+from rs3gw.s3.core.policies.condition_operators import Arn, Check, Condition, Network, Text
 from rs3gw.s3.core.policies.wildcard import Pattern, no_variables
 
 Decision = Literal["allow", "deny", "none"]

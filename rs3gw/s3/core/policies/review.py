@@ -14,9 +14,9 @@ from itertools import islice
 from rs3gw.common.json_text import Path, position_of
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.action_names import Action
-from rs3gw.s3.core.policies.conditions import Condition
-from rs3gw.s3.core.policies.documents import PolicyError, parse_bucket_policy, parse_user_policy
+from rs3gw.s3.core.policies.condition_operators import Condition
 from rs3gw.s3.core.policies.model import Policy, Statement
+from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy, parse_user_policy
 from rs3gw.s3.core.policies.suggestions import MISSPELLED, did_you_mean, likely_action, likely_key
 from rs3gw.s3.core.policies.wildcard import Pattern, Variable, no_variables
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import IO, Any, cast
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.names import check_key
+from rs3gw.s3.core.name_checks import check_key
 
 FILES_MAX = 10_000
 PIECE_BYTES = 256 * 1024

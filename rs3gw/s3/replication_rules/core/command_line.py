@@ -7,10 +7,10 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from replication.core.rules import OPTION_NAMES, Rule
-from replication.regions.core.conditions import simplest
+from replication.regions.rules.core.filter_conditions import simplest
 from rs3gw.s3.core import xml
 from rs3gw.s3.replication_rules.core.conversion import options_of, to_document
-from rs3gw.s3.replication_rules.core.documents import DocumentRule, replication_xml
+from rs3gw.s3.replication_rules.core.replication_xml import DocumentRule, replication_xml
 
 _NUMBERS = frozenset({"Priority", "Minutes"})
 

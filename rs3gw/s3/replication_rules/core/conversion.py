@@ -11,7 +11,7 @@ from typing import Any
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
-from rs3gw.s3.replication_rules.core.documents import DocumentFilter, DocumentRule, Switch
+from rs3gw.s3.replication_rules.core.replication_xml import DocumentFilter, DocumentRule, Switch
 
 MINUTE_SECONDS = 60
 _ALL = ReplicationFilter()

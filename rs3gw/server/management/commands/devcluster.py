@@ -13,7 +13,7 @@ from rs3gw.common import clock
 from rs3gw.common.management_command import ReportCommand, add_json, table
 from rs3gw.common.stopping import POLL_SECONDS, StopSignals
 from rs3gw.server.devcluster import control, demo, trickle
-from rs3gw.server.devcluster.plan import Options, parse_topology
+from rs3gw.server.devcluster.node_layout import Options, parse_topology
 from rs3gw.server.devcluster.state import (
     DevClusterError,
     NoClusterError,

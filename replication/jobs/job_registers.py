@@ -1,0 +1,92 @@
+"""Replicates the parameters and progress of region-wide jobs to all nodes, as registers."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from replication.core.job_state import Wish, state_of
+from replication.log import registers
+from replication.log.job_owners import JOB_SCOPE
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.models import CopyJob, JobState
+from rs3gw.common import clock
+
+PROGRESS_SCOPE = "job-progress"
+
+
+def define_registers() -> None:
+    registers.define(JOB_SCOPE, apply_job)
+    registers.define(PROGRESS_SCOPE, apply_progress)
+
+
+def publish_job(name: str, value: Mapping[str, Any], author: str) -> CopyJob:
+    """Replicate a job's parameters to all nodes; return its local row."""
+    put_register(scope=JOB_SCOPE, name=name, value={**value, "author": author}, author=author)
+    return CopyJob.objects.get(name=name)
+
+
+def publish_progress(job: CopyJob, *, is_done: bool) -> None:
+    """Replicate a job's progress, so that another node can continue it if this one fails."""
+    value = {
+        **{name: getattr(job, name) for name in CopyJob.PROGRESS},
+        "run": job.run,
+        "is_done": is_done,
+        "worked_ms": clock.now_ms(),
+    }
+    put_register(scope=PROGRESS_SCOPE, name=job.name, value=value, author=job.node)
+
+
+def forget_job(name: str, author: str) -> None:
+    for scope in (JOB_SCOPE, PROGRESS_SCOPE):
+        delete_register(scope=scope, name=name, author=author)
+
+
+def apply_job(name: str, value: registers.Value) -> None:
+    """Update a job's row from its register."""
+    if value is None:
+        CopyJob.objects.filter(name=name).delete()
+        return
+    order: Mapping[str, Any] = value
+    job = CopyJob.objects.filter(name=name).first()
+    is_new = job is None or job.run != order["run"]
+    is_done = job is not None and not is_new and job.state == JobState.DONE
+    fields = {
+        "kind": order["kind"],
+        "region": order["region"],
+        "bucket": order["bucket"],
+        "key": order.get("key", ""),
+        "rule": order["rule"],
+        "former": order.get("former", []),
+        "options": order.get("options", {}),
+        "is_dry_run": order["is_dry_run"],
+        "reason": order["reason"],
+        "changed_by": order["author"],
+        "run": order["run"],
+        "wish": order["wish"],
+        "state": state_of(order["wish"], is_done=is_done),
+        "started_at": clock.from_ms(order["started_ms"]),
+    }
+    if is_new:
+        fields |= {field: getattr(CopyJob(), field) for field in CopyJob.PROGRESS}
+        # This ends the lease of a process that still works on the former run.
+        fields |= {"worked_at": None, "finished_at": None, "lease_token": "", "lease_until": None}
+    elif order["wish"] == Wish.CANCEL:
+        fields["finished_at"] = clock.utcnow()
+    CopyJob.objects.update_or_create(name=name, defaults=fields)
+    progress = registers.read(PROGRESS_SCOPE, name)
+    if is_new and progress is not None:
+        apply_progress(name, progress)
+
+
+def apply_progress(name: str, value: registers.Value) -> None:
+    """Store replicated progress in a job's row, unless it belongs to an earlier run."""
+    progress: Mapping[str, Any] = value or {}
+    job = CopyJob.objects.filter(name=name, run=progress.get("run", 0)).first()
+    if job is None:
+        return
+    worked_at = clock.from_ms(progress["worked_ms"])
+    fields = {field: progress[field] for field in CopyJob.PROGRESS if field in progress}
+    if progress["is_done"]:
+        fields |= {"finished_at": worked_at, "compared_at": worked_at}
+        fields["is_equal"] = not fields.get("left")
+    state = state_of(job.wish, is_done=progress["is_done"])
+    CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)

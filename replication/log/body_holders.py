@@ -1,0 +1,60 @@
+"""Chooses the members that keep a body, from the membership as this node sees it."""
+
+from collections.abc import Collection
+
+from django.conf import settings
+
+from cluster import conf
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle, Liveness
+from cluster.selectors import Snapshot
+from replication.log.core.body_placement import NodeView, Plan, make_plan, parse_weight, violations
+from replication.log.core.consistency_levels import takers
+from rs3gw.common import clock
+
+_latest: tuple[Snapshot, Plan] | None = None
+
+
+def current() -> Plan:
+    """Return the plan, which is computed once for each snapshot of the membership."""
+    global _latest
+    snapshot, known = cluster_selectors.snapshot(), _latest
+    if known is None or known[0] is not snapshot:
+        known = _latest = snapshot, _make(snapshot)
+    return known[1]
+
+
+def holder_ids(sha256: str) -> list[str]:
+    """Return the members that should keep a body, best first."""
+    return current().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
+
+
+def taker_ids(sha256: str, reachable: Collection[str]) -> list[str]:
+    """Return the members that take the copies of a new body, given those that can be reached."""
+    return takers(current().holders(sha256, 0), reachable, settings.RS3GW_REPLICATION_FACTOR)
+
+
+def current_violations() -> tuple[str, ...]:
+    """Return, as sentences, what placement cannot promise now; nothing for a single node."""
+    if not conf.is_enabled():
+        return ()
+    return violations(current(), settings.RS3GW_REPLICATION_FACTOR)
+
+
+def _make(snapshot: Snapshot) -> Plan:
+    nodes = []
+    for node in snapshot.registered:
+        row = snapshot.rows.get(node.node_id)
+        has_failed = node.liveness == Liveness.FAILED and not node.is_self and row is not None
+        nodes.append(
+            NodeView(
+                node_id=node.node_id,
+                weight=parse_weight(str(node.metadata.get("weight", ""))),
+                zone=str(node.metadata.get("zone", "")),
+                is_leaving=node.lifecycle in {Lifecycle.LEAVING, Lifecycle.LEFT},
+                failed_since=row.state_changed_at.timestamp() if has_failed and row else None,
+            )
+        )
+    return make_plan(
+        nodes, now=clock.now(), rebuild_after_seconds=settings.RS3GW_REBUILD_AFTER_SECONDS
+    )

@@ -1,0 +1,1 @@
+"""Applies the events that other nodes and regions send."""

@@ -1,0 +1,578 @@
+"""Applies the events that other nodes send, each of them once.
+
+The events of a batch and the record that they were applied are committed in one transaction. So a
+batch that arrives again, in part or in another order, changes nothing. An event that cannot be
+applied does not stop the others. Events of other regions pass a `Gate` first.
+"""
+
+import json
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+from django.db import OperationalError, connection, transaction
+
+from replication.core.events import PLACED, REFILLS, REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.failure_causes import Cause, reason_text
+from replication.core.own_region import why_it_stays
+from replication.log import (
+    bodies,
+    bucket_state,
+    entries,
+    event_log,
+    notification_hooks,
+    region_hooks,
+    registers,
+)
+from replication.log.bucket_state import Places
+from replication.log.core import clock_skew
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.batch_results import DELIVERED_CODES
+from replication.log.core.envelope import Batch, ItemResult
+from replication.log.notification_hooks import NOTIFY
+from replication.log.receiving import stand_ins
+from replication.log.region_hooks import Gate
+from replication.log.sending.worker_wakeup import doorbell
+from rs3gw.common import clock, database, hlc
+from rs3gw.common.slots import Slot
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
+from rs3gw.storage.core.placing import HERE, decided_hlc
+from rs3gw.storage.core.siblings import Dot, Newer, Sibling, Stamp
+from rs3gw.storage.errors import EntryDamaged
+from rs3gw.storage.version_attributes import VersionDot
+
+logger = logging.getLogger(__name__)
+SETTING_NAMES = {
+    EventKind.PUT_BUCKET_POLICY: ("policy", "policy"),
+    EventKind.DELETE_BUCKET_POLICY: ("policy", ""),
+    EventKind.PUT_BUCKET_TAGGING: ("tagging", "tags"),
+    EventKind.DELETE_BUCKET_TAGGING: ("tagging", ""),
+    EventKind.PUT_BUCKET_SETTING: ("", "text"),
+    EventKind.DELETE_BUCKET_SETTING: ("", ""),
+}
+# Repairs rows of the index that this process found damaged.
+repair_damaged_rows: Slot[[], object] = Slot()
+_LOAD = (
+    "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({marks}) "
+    "ORDER BY actor"
+)
+_SAVE = (
+    "INSERT INTO replication_appliedactor AS known (actor, frontier, islands, is_remote, region, "
+    "settled, events_applied, last_applied_at) VALUES (%s, %s, %s, %s, %s, 0, %s, %s) "
+    "ON CONFLICT (actor) DO UPDATE SET frontier = excluded.frontier, islands = excluded.islands, "
+    "events_applied = known.events_applied + excluded.events_applied, "
+    "last_applied_at = COALESCE(excluded.last_applied_at, known.last_applied_at), "
+    "is_remote = known.is_remote OR excluded.is_remote, "
+    "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
+)
+_OTHER_LANE = (
+    "SELECT 1 FROM replication_lane WHERE destination_kind = 'member' OR destination <> %s"
+)
+_NOTE_SETTLED = (
+    "UPDATE replication_appliedactor SET settled = %s "
+    "WHERE actor = %s AND is_remote AND settled < %s"
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sender:
+    """The node that signed a batch; another `region` has the name under which it is paired."""
+
+    node_id: str
+    region: str
+
+    def is_member(self) -> bool:
+        return self.region == settings.RS3GW_REGION
+
+
+class _ApplyError(Exception):
+    """An event of a batch cannot be applied."""
+
+
+class _BatchState:
+    """What is known of a batch while its events are applied.
+
+    Attributes:
+        gate: None for a batch of a member.
+        newer: For events that readers do not see: what they see instead, by dot.
+        logged: Dots of events from another region that this node's log has already.
+        written: Dots of events that were written together, before the others.
+        may_be_elsewhere: Dots of events whose version may be stored in another place here.
+        has_savepoints: Whether an event of this batch has failed before.
+        sent_through: The numbers up to which a node of another region has sent all its changes.
+    """
+
+    def __init__(self, batch: Batch, sender: Sender, gate: Gate | None) -> None:
+        self.batch = batch
+        self.gate = gate
+        self.sender = sender
+        self.is_member = sender.is_member()
+        self.newer: dict[Dot, Newer] = {}
+        self.logged: frozenset[Dot] = frozenset()
+        self.written: frozenset[Dot] = frozenset()
+        self.may_be_elsewhere: frozenset[Dot] = frozenset()
+        self.has_savepoints = False
+        self.places = Places(batch.bucket_records)
+        self.sent_through = {} if self.is_member else batch.through
+
+
+def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> list[ItemResult]:
+    """Apply a batch and return the result of each of its events, in their order.
+
+    Args:
+        is_admitted: Whether the gate has admitted these events before, and held them back.
+    """
+    gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
+    accepted, results = (list(batch.events), {}) if is_admitted else _screen(batch, gate)
+    try:
+        applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender, gate)))
+    except _ApplyError:
+        # This is rare, so only now does each event get a savepoint of its own.
+        applied, shards = commit.run(
+            lambda: _apply_all(accepted, _BatchState(batch, sender, gate), has_savepoints=True)
+        )
+    if gate is not None:
+        gate.record_refusals()
+    # A lane back to the sender only skips these events, which can wait for the sweep.
+    if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):
+        for shard in shards:
+            doorbell.ring(shard)
+    has_retries = False
+    for result in applied:
+        results[result.actor, result.seq] = result
+        has_retries |= result.code == "retry" and not result.reason.startswith(Cause.LOCKED)
+    if has_retries:
+        repair_damaged_rows()
+    answer = [results[event.actor, event.seq] for event in batch.events]
+    for actor, seq, reason in batch.unknown:
+        answer.append(ItemResult(actor=actor, seq=seq, code="parked", reason=reason))
+    return answer
+
+
+def _result(
+    event: ReplicationEvent, code: str, reason: str = "", newer: Newer | None = None
+) -> ItemResult:
+    return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
+
+
+def _screen(
+    batch: Batch, gate: Gate | None
+) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
+    """Return the events that can be applied now, and the results of the others.
+
+    This needs no lock, so it happens before the transaction.
+    """
+    accepted: list[ReplicationEvent] = []
+    refused: dict[Dot, ItemResult] = {}
+    newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+    for arrived in batch.events:
+        result = _refused_register(arrived) if arrived.kind in REGISTER_KINDS else None
+        event = arrived if result or gate is None else gate.admit(arrived)
+        if isinstance(event, ItemResult):
+            refused[event.actor, event.seq] = event
+            continue
+        if event.hlc > newest_hlc or PLACED in event.payload:
+            result = result or _refused_clock(event)
+        if event.kind == EventKind.PUT_OBJECT:
+            result = result or _refused_bodies(event, batch, is_member=gate is None)
+        if result is None:
+            accepted.append(event)
+        else:
+            refused[event.actor, event.seq] = result
+    if gate is not None:
+        accepted, held_deletes = gate.hold_deletes(accepted)
+        for held in held_deletes:
+            # This delete waits for a decision here; the sender has delivered it.
+            refused[held.actor, held.seq] = _result(held, "applied", "held for a decision")
+    return accepted, refused
+
+
+def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
+    newest = max(event.hlc, decided_hlc(entries.placing_of(event)))
+    ahead_ms = hlc.drift_ms(newest, clock.now_ms())
+    if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
+        return None
+    message = clock_skew.refusal_message(ahead_ms)
+    return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
+
+
+def _refused_register(event: ReplicationEvent) -> ItemResult | None:
+    scope = str(event.payload.get("scope", ""))
+    if registers.is_defined(scope):
+        return None
+    message = f"the destination does not support settings of kind {scope!r}"
+    return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
+
+
+def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
+    """Return a refusal if a body of an object is broken, or is not here and must be."""
+    for sha256, size_bytes in entries.event_bodies(event):
+        inline = batch.inline_bodies.get(sha256)
+        if inline is not None:
+            if not rows.is_whole(sha256, inline):
+                return _result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
+            continue
+        if bodies.is_inline(size_bytes):
+            is_missing = not bodies.has_body(sha256)
+        else:
+            is_missing = bodies.wants_body(sha256, from_member=is_member)
+        if is_missing:
+            return None if _is_obsolete(event) else _result(event, "need_body", sha256)
+    return None
+
+
+def _is_obsolete(event: ReplicationEvent) -> bool:
+    """Return whether a later change here has replaced the object or deleted its bucket.
+
+    Nobody will read the bytes then, and the sender may no longer have them.
+    """
+    place = bucket_state.known_place(event.bucket_incarnation)
+    if place is None:
+        return False
+    stamp = Stamp(event.actor, event.seq, event.hlc)
+    change = Sibling(stamp, event.context, version_id=event.version_id)
+    if place.is_too_late(event):
+        return not stand_ins.may_return(event, place)
+    with suppress(EntryDamaged):
+        return versions.is_replaced(place.bucket, event.key, change)
+    return False
+
+
+def _apply_all(
+    events: Sequence[ReplicationEvent], state: _BatchState, *, has_savepoints: bool = False
+) -> tuple[list[ItemResult], set[int]]:
+    """Apply events; return their results, and the shards of the log that have new entries.
+
+    Raises:
+        _ApplyError: An event cannot be applied and there are no savepoints, so all must be undone.
+    """
+    results: list[ItemResult] = []
+    shards: set[int] = set()
+    regions = {event.actor: event.origin_region for event in events}
+    ranges = _load_ranges(set(regions))
+    new: dict[int, set[int]] = {actor: set() for actor in ranges}
+    observe_clocks(events)
+    state.has_savepoints = has_savepoints
+    if not state.is_member:
+        state.logged = event_log.logged((event.actor, event.seq) for event in events)
+        state.may_be_elsewhere = stand_ins.candidates(events, state.places)
+    if len(events) > 1 and not has_savepoints:
+        state.written = _write_together(events, ranges, state)
+    for event in events:
+        is_copy = entries.is_copy(event)
+        is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
+        is_duplicate = is_known and not is_copy
+        if is_duplicate and (event.actor, event.seq) not in state.may_be_elsewhere:
+            results.append(_duplicate(event, state))
+            continue
+        try:
+            with transaction.atomic() if has_savepoints else nullcontext():
+                result, shard = _apply_in_its_place(event, state, is_duplicate=is_duplicate)
+        except Exception as error:
+            if not has_savepoints:
+                raise _ApplyError from error
+            results.append(_failure(event, error))
+            continue
+        if not is_copy and result.code in DELIVERED_CODES:
+            new[event.actor].add(event.seq)
+        results.append(result)
+        if shard is not None:
+            shards.add(shard)
+    _save_ranges(ranges, new, regions)
+    for actor, seq in state.sent_through.items():
+        database.execute(_NOTE_SETTLED, (seq, actor, seq))
+    return results, shards
+
+
+def _apply_in_its_place(
+    event: ReplicationEvent, state: _BatchState, *, is_duplicate: bool
+) -> tuple[ItemResult, int | None]:
+    """Apply an event. If this region has its version in another place, that goes to a stand-in."""
+    if state.gate is not None and (event.actor, event.seq) in state.may_be_elsewhere:
+        outcome = stand_ins.apply(
+            event, state.places, state.batch.inline_bodies, state.gate.protect
+        )
+        if isinstance(outcome, stand_ins.Handled):
+            return _result(event, outcome.code, outcome.reason), outcome.shard
+        event = outcome
+    if is_duplicate:
+        return _duplicate(event, state), None
+    is_placed = state.is_member and PLACED in event.payload
+    kept_shard = stand_ins.keep_former_copy(event, state.places) if is_placed else None
+    result, shard = _apply_unless_protected(event, state)
+    return result, shard if kept_shard is None else kept_shard
+
+
+def _apply_unless_protected(
+    event: ReplicationEvent, state: _BatchState
+) -> tuple[ItemResult, int | None]:
+    """Apply an event, unless the gate refuses it for the versions that its key holds here."""
+    dot = event.actor, event.seq
+    is_checked = event.kind in entries.KEY_KINDS and dot not in state.written
+    if state.gate is not None and is_checked and (place := state.places.find(event)):
+        checked = state.gate.protect(event, place.bucket)
+        if isinstance(checked, ItemResult):
+            return checked, None
+        event = checked
+    code, shard = _apply(event, state)
+    return _result(event, code, newer=state.newer.get(dot)), shard
+
+
+def _write_together(
+    events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
+) -> frozenset[Dot]:
+    """Write the objects whose keys hold nothing here with a few statements for all of them."""
+    new = [e for e in events if entries.is_copy(e) or not ranges[e.actor].contains(e.seq)]
+    new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
+    try:
+        return write_new_keys(new, state.places, state.batch.inline_bodies)
+    except Exception as error:
+        raise _ApplyError from error
+
+
+def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
+    if isinstance(error, OperationalError):
+        # The database is full or busy; the event is sent again.
+        logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
+        return _result(event, "retry", reason_text(Cause.DATABASE_BUSY, error))
+    if isinstance(error, EntryDamaged):
+        # The damaged row is copied from a member now, and the event is sent again.
+        return _result(event, "retry", reason_text(Cause.BODY_BROKEN, error))
+    logger.error("event %s.%s cannot be applied", event.actor, event.seq, exc_info=error)
+    return _result(
+        event, "parked", reason_text(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}")
+    )
+
+
+def _duplicate(event: ReplicationEvent, state: _BatchState) -> ItemResult:
+    """Return the result of an event that was applied before.
+
+    A writer may wait for it only now, so it learns what readers see instead.
+    """
+    result = _result(event, "duplicate")
+    if event.kind not in entries.OBJECT_KINDS or not state.is_member:
+        return result
+    place = state.places.find(event)
+    if place is None:
+        return result
+    return replace(result, newer=versions.newer_for(entries.event_entry(event, place.bucket)))
+
+
+def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None]:
+    """Apply an event; return its result code, and the shard of this node's log that passes it on.
+
+    Members send their changes to all others themselves. An event of another region reaches one
+    node, which logs it for its own region under the event's own dot.
+    """
+    is_from_here = event.origin_region == settings.RS3GW_REGION
+    if not is_from_here and why_it_stays(event.kind, event.payload):
+        # It is not passed on either: members of an earlier release would carry it out.
+        return "superseded", None
+    code = _HANDLERS[event.kind](event, state)
+    if NOTIFY in event.payload and state.is_member:
+        notification_hooks.receive(event)
+    elif NOTIFY in event.payload or REFILLS in event.payload:
+        # Each region has its own targets and rules, and its own jobs.
+        payload = {k: v for k, v in event.payload.items() if k not in (NOTIFY, REFILLS)}
+        event = replace(event, payload=payload)
+    if state.is_member or (entries.is_copy(event) and code != "applied"):
+        return code, None
+    is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
+    if is_new_copy or entries.placing_of(event) != HERE:
+        # The later state or place of a change replaces the earlier one in the log too.
+        event_log.take_out(event)
+    elif (event.actor, event.seq) in state.logged:
+        return code, None
+    shard = shard_of(event)
+    position = rows.take_position(shard)
+    if code == "applied" and event.bucket_incarnation in state.places.notifying:
+        event = notification_hooks.attach(event, state.places.notifying[event.bucket_incarnation])
+    event_log.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
+    return code, shard
+
+
+def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
+    dot = event.actor, event.seq
+    if dot in state.written:
+        return "applied"
+    place = state.places.find(event)
+    if place is None:
+        return "stale_bucket"
+    for sha256, _ in entries.event_bodies(event):
+        inline = state.batch.inline_bodies.get(sha256)
+        if inline is not None:
+            rows.upsert_inline(sha256, inline)
+    entry = entries.event_entry(event, place.bucket)
+    if entry.is_stand_in:
+        place.drop_deleted_values()
+    merged = versions.merge_copy(entry, may_be_elsewhere=state.has_savepoints)
+    if "changes" in event.payload:
+        for attribute in entries.event_changes(event):
+            version_attributes.write(VersionDot(event.actor, event.seq), attribute)
+    if merged.newer is not None:
+        state.newer[dot] = merged.newer
+    state.places.settle(place)
+    return merged.outcome
+
+
+def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
+    if state.places.find(event) is None:
+        return "stale_bucket"
+    version, attribute = entries.event_attribute(event)
+    if version_attributes.write(version, attribute):
+        return "applied"
+    state.newer[event.actor, event.seq] = Newer(
+        version_attributes.newest_hlc(version), VectorClock()
+    )
+    return "superseded"
+
+
+def _apply_create_bucket(event: ReplicationEvent, state: _BatchState) -> str:
+    state.places.forget()
+    bucket_state.apply_create(
+        name=event.bucket,
+        incarnation=event.bucket_incarnation,
+        owner=str(event.payload.get("owner", "root")),
+        region=str(event.payload.get("region", event.origin_region)),
+        stamp=Stamp(event.actor, event.seq, event.hlc),
+    )
+    return "applied"
+
+
+def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
+    state.places.forget()
+    named = event.payload.get("incarnations")
+    incarnations = [str(i) for i in named] if isinstance(named, list) else []
+    context = event.payload.get("context")
+    seen = VectorClock.from_json(context if isinstance(context, dict) else {})
+    bucket_state.apply_delete(event, incarnations or [event.bucket_incarnation], seen)
+    return "applied"
+
+
+def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
+    # A job sends the settings that its source has now, however old they are.
+    if state.places.find(event) is None and not (
+        entries.is_copy(event) and bucket_state.known_place(event.bucket_incarnation)
+    ):
+        return "stale_bucket"
+    name, field = SETTING_NAMES[event.kind]
+    name = name or str(event.payload["name"])
+    value = {"text": str(event.payload[field])} if field else None
+    author = str(event.payload.get("author", ""))
+    stamp = Stamp(event.actor, event.seq, event.hlc)
+    scope = f"bucket:{event.bucket_incarnation}"
+    if entries.is_copy(event) and registers.hlc_of(scope, name) >= event.hlc:
+        return "superseded"
+    if registers.write(scope, name, value, stamp=stamp, author=author):
+        return "applied"
+    state.newer[event.actor, event.seq] = Newer(registers.hlc_of(scope, name), VectorClock())
+    return "superseded"
+
+
+def _apply_register(event: ReplicationEvent, state: _BatchState) -> str:
+    scope, name = str(event.payload["scope"]), str(event.payload["name"])
+    value = event.payload.get("value")
+    wins = registers.write(
+        scope,
+        name,
+        value if isinstance(value, dict) else None,
+        stamp=Stamp(event.actor, event.seq, event.hlc),
+        author=str(event.payload.get("author", "")),
+    )
+    return "applied" if wins else "superseded"
+
+
+_HANDLERS: dict[EventKind, Callable[[ReplicationEvent, _BatchState], str]] = {
+    **dict.fromkeys(entries.OBJECT_KINDS, _apply_object),
+    **dict.fromkeys(entries.ATTRIBUTE_NAMES, _apply_attribute),
+    **dict.fromkeys(SETTING_NAMES, _apply_setting),
+    **dict.fromkeys(REGISTER_KINDS, _apply_register),
+    EventKind.CREATE_BUCKET: _apply_create_bucket,
+    EventKind.DELETE_BUCKET: _apply_delete_bucket,
+}
+
+
+def shard_of(event: ReplicationEvent) -> int:
+    """Return the shard of this node's log that orders changes of the event's key or bucket."""
+    return clock_shards.shard_of(event.bucket, event.key if event.kind in entries.KEY_KINDS else "")
+
+
+def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
+    """Move this node's clocks, so that its later changes get later times than these events.
+
+    Shards are locked in ascending order, so that two batches cannot wait for each other.
+    """
+    newest: dict[int, int] = {}
+    for event in events:
+        shard = shard_of(event)
+        newest[shard] = max(event.hlc, newest.get(shard, 0))
+    for shard in sorted(newest):
+        rows.observe_clock(shard, newest[shard])
+
+
+def write_new_keys(
+    events: Sequence[ReplicationEvent], places: Places, inline: Mapping[str, bytes]
+) -> frozenset[Dot]:
+    """Write the objects whose keys hold nothing here, in the caller's transaction.
+
+    `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
+    Return the dots of what was written: the other events have to be merged one by one.
+    """
+    wanted = [e for e in events if e.kind in entries.OBJECT_KINDS and "changes" not in e.payload]
+    for event in {event.bucket_incarnation: event for event in wanted}.values():
+        # Creating one bucket may move the content of another one of this batch.
+        places.find(event)
+    placed = []
+    for event in wanted:
+        place = places.find(event)
+        # In such a place, each object may change whether its bucket is served.
+        if place is not None and not place.depends_on_objects():
+            placed.append((event, place.bucket))
+    free = versions.keys_without_versions([(bucket.pk, event.key) for event, bucket in placed])
+    new_entries = [
+        entries.event_entry(event, bucket)
+        for event, bucket in placed
+        if (bucket.pk, event.key) in free
+    ]
+    return versions.write_new_keys(new_entries, inline) if new_entries else frozenset()
+
+
+def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
+    """Return what was applied of these writers; their rows stay locked until the commit."""
+    if not actors:
+        return {}
+    statement = _LOAD.format(marks=", ".join(["%s"] * len(actors)))
+    # SQLite has one writer at a time anyway.
+    lock = " FOR UPDATE" if connection.features.has_select_for_update else ""
+    ranges = dict.fromkeys(actors, AppliedRanges())
+    for actor, frontier, islands in database.fetch_all(statement + lock, sorted(actors)):
+        ranges[actor] = AppliedRanges(frontier, tuple(map(tuple, json.loads(islands))))
+    return ranges
+
+
+def _save_ranges(
+    ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
+) -> None:
+    """Add the `new` numbers of each writer to the `ranges` that were applied before, and save them.
+
+    A writer of another region gets a row even if nothing of it was applied: its region may ask.
+    """
+    now = clock.utcnow()
+    for actor, before in ranges.items():
+        region, seqs = regions[actor], new[actor]
+        is_remote = region != settings.RS3GW_REGION
+        if seqs or is_remote:
+            applied = before.add_all(seqs)
+            values = (
+                actor,
+                applied.frontier,
+                json.dumps(applied.islands),
+                is_remote,
+                region if is_remote else "",
+                len(seqs),
+                now if seqs else None,
+            )
+            database.execute(_SAVE, values)

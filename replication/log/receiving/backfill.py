@@ -1,0 +1,268 @@
+"""Copies what the region has to a node that joins.
+
+Buckets, registers and index entries are copied from a member with their original dots, clocks and
+contexts, and merged into this node's own. So it does not matter that lanes deliver some of them at
+the same time. The member's frontiers are read before its entries, so they never cover more than was
+copied.
+"""
+
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+
+from cluster import conf, transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import call, call_many
+from replication.core.events import ReplicationEvent
+from replication.log import bodies, bucket_state, entries, registers
+from replication.log.bucket_state import Places
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.envelope import Batch, decode_batch, encode_batch
+from replication.log.member_endpoints import (
+    ENTRY_PAGE,
+    READ_REGISTERS,
+    ControlSnapshot,
+    PageQuery,
+    RegisterQuery,
+)
+from replication.log.receiving import applier
+from replication.log.sending.event_transport import bucket_records, creation_record
+from replication.log.status import selectors
+from replication.models import AppliedActor, Register
+from rs3gw.common import clock, database, identity
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
+
+logger = logging.getLogger(__name__)
+PAGE_ROWS = 200
+JOIN_ROWS = 50
+ASK_TIMEOUT_SECONDS = 5.0
+_PAGE = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    "WHERE id > %s ORDER BY id LIMIT %s"
+)
+_BY_DOT = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
+_WRITTEN = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion v "  # noqa: S608
+    "WHERE id > %s AND ((actor = %s AND seq > %s) OR EXISTS ("
+    "SELECT 1 FROM storage_versionattribute a WHERE a.actor = v.actor AND a.seq = v.seq "
+    "AND a.set_actor = %s AND a.set_seq > %s)) ORDER BY id LIMIT %s"
+)
+
+
+def encode_page(after_row_id: int) -> bytes:
+    """Return a page of index entries as a batch; its `through` has the last row id."""
+    return _encode_rows(database.fetch_all(_PAGE, (after_row_id, PAGE_ROWS)))
+
+
+def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
+    """Return a page of the changes of one writer that are left here, as `encode_page` does.
+
+    `after_row_id` is where the previous page ended; 0 for the first page.
+    """
+    parameters = (after_row_id, actor, after_seq, actor, after_seq, PAGE_ROWS)
+    return _encode_rows(database.fetch_all(_WRITTEN, parameters))
+
+
+def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
+    """Return the entries with these dots that are still here; at most `PAGE_ROWS`."""
+    return _encode_rows([row for dot in dots for row in database.fetch_all(_BY_DOT, dot)])
+
+
+def _encode_rows(page: Sequence[database.Row]) -> bytes:
+    """Return rows as a batch without the damaged ones; the next page begins behind all of them."""
+    batch = batch_of(rows.intact_entries(page))
+    through = {0: int(page[-1][0])} if page else {}
+    return encode_batch(replace(batch, through=through), compression="zstd")
+
+
+def batch_of(page: Sequence[Entry]) -> Batch:
+    """Return entries with their changed attributes as a batch that another node can merge."""
+    buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
+    changed = version_attributes.changed((entry.actor, entry.seq) for entry in page)
+    events = tuple(
+        entries.entry_event(
+            entry,
+            buckets[entry.bucket_id],
+            origin_region=entry.origin_region or settings.RS3GW_REGION,
+            changes=version_attributes.read(VersionDot(entry.actor, entry.seq), with_tier=True)
+            if (entry.actor, entry.seq) in changed
+            else (),
+        )
+        for entry in page
+    )
+    return Batch(
+        sender_node=identity.load().node_id,
+        sender_region=settings.RS3GW_REGION,
+        cluster_id=conf.cluster_id(),
+        events=events,
+        inline_bodies=inline_of(events),
+        through={0: page[-1].row_id or 0} if page else {},
+        bucket_records=bucket_records({event.bucket_incarnation for event in events}),
+    )
+
+
+def inline_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
+    named = [body for event in events for body in entries.event_bodies(event)]
+    return rows.read_inlines(sorted({sha256 for sha256, size in named if bodies.is_inline(size)}))
+
+
+def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
+    """Return this node's buckets, registers and frontiers, or those of one bucket."""
+    buckets, wanted = Bucket.objects.order_by("id"), registers.replicated().order_by("id")
+    if bucket_name:
+        buckets = buckets.filter(name=bucket_name)
+        wanted = wanted.filter(scope__in=[f"bucket:{bucket.incarnation}" for bucket in buckets])
+    remote = AppliedActor.objects.filter(is_remote=True)
+    return {
+        "remote": {str(actor): region for actor, region in remote.values_list("actor", "region")},
+        "frontiers": {str(actor): seq for actor, seq in selectors.frontiers().items()},
+        "buckets": [
+            {
+                **creation_record(bucket),
+                "incarnation": str(bucket.incarnation),
+                "delete_hlc": bucket.delete_hlc,
+                "delete_context": bucket.delete_context,
+            }
+            for bucket in buckets
+        ],
+        "registers": [
+            dict(row)
+            for row in wanted.values(
+                "scope", "name", "value", "is_deleted", "actor", "seq", "hlc", "author"
+            )
+        ],
+    }
+
+
+def copy_from(node: NodeInfo) -> int:
+    """Copy all that a member has; return the number of index entries.
+
+    Raises:
+        PeerError: The member stopped answering. Copying again is safe.
+    """
+    snapshot = call(node, READ_REGISTERS, RegisterQuery())
+    join_control(snapshot)
+    count = _copy_entries(node)
+    take_frontiers(snapshot["frontiers"])
+    return count
+
+
+def _copy_entries(node: NodeInfo) -> int:
+    after, count = 0, 0
+    while True:
+        batch = call(node, ENTRY_PAGE.parsed_by(decode_batch), PageQuery(after=after))
+        if not batch.through:
+            return count
+        join(batch)
+        after, count = batch.through[0], count + len(batch.events)
+
+
+def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
+    """Ask nodes of this region at once, by `host:port`, for the registers of a scope by name.
+
+    The value of a deleted register is None. The result is empty if no node answers.
+    """
+
+    def of_scope(snapshot: ControlSnapshot) -> dict[str, Any]:
+        return {
+            record["name"]: None if record["is_deleted"] else record["value"]
+            for record in snapshot["registers"]
+            if record["scope"] == scope
+        }
+
+    clients, endpoint = map(transport.PeerClient, addresses), READ_REGISTERS.parsed_by(of_scope)
+    replies = call_many(clients, endpoint, RegisterQuery(), timeout_seconds=ASK_TIMEOUT_SECONDS)
+    for address, error in replies.errors.items():
+        logger.info("%s did not return its settings: %s", address, error)
+    return {
+        name: value for one in addresses for name, value in replies.answers.get(one, {}).items()
+    }
+
+
+def join(batch: Batch) -> None:
+    """Merge entries of another node into this node's own, a few at a time.
+
+    On SQLite this blocks all other writes of this node, even noting a heartbeat.
+    """
+    for first in range(0, len(batch.events), JOIN_ROWS):
+        part = replace(batch, events=batch.events[first : first + JOIN_ROWS])
+        commit.run(partial(join_page, part))
+
+
+def join_page(batch: Batch) -> None:
+    """Merge a page of entries into this node's own, in the caller's transaction."""
+    places = Places(batch.bucket_records)
+    applier.observe_clocks(batch.events)
+    written = applier.write_new_keys(batch.events, places, batch.inline_bodies)
+    for event in batch.events:
+        place = None if (event.actor, event.seq) in written else places.find(event)
+        if place is None:
+            continue
+        for sha256, _ in entries.event_bodies(event):
+            inline = batch.inline_bodies.get(sha256)
+            if inline is not None and rows.is_whole(sha256, inline):
+                rows.upsert_inline(sha256, inline)
+        versions.merge_copy(entries.event_entry(event, place.bucket), may_be_elsewhere=True)
+        for attribute in entries.event_changes(event):
+            version_attributes.write(VersionDot(event.actor, event.seq), attribute)
+        places.settle(place)
+
+
+def join_control(snapshot: Mapping[str, Any]) -> None:
+    commit.run(lambda: _apply_snapshot(snapshot))
+
+
+def take_frontiers(frontiers: Mapping[str, int]) -> None:
+    """Count as applied what another node had applied before its entries were copied."""
+    commit.run(lambda: _take_frontiers(frontiers))
+
+
+def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
+    for actor, region in snapshot.get("remote", {}).items():
+        # These writers belong to another region, which sends their changes itself.
+        AppliedActor.objects.get_or_create(actor=int(actor))
+        unnamed = AppliedActor.objects.filter(actor=int(actor), region="")
+        unnamed.update(is_remote=True, region=str(region))
+    for record in snapshot["buckets"]:
+        bucket_state.create_from_record(record["incarnation"], record)
+        if record["delete_hlc"]:
+            bucket_state.apply_known_delete(
+                record["incarnation"],
+                record["delete_hlc"],
+                VectorClock.from_json(record["delete_context"]),
+            )
+    for record in snapshot["registers"]:
+        if registers.is_defined(record["scope"]):
+            _join_register(record)
+
+
+def _join_register(record: Mapping[str, Any]) -> None:
+    stamp = Stamp(record["actor"], record["seq"], record["hlc"])
+    row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
+    if row is not None and Stamp(row.actor, row.seq, row.hlc) == stamp:
+        return
+    value = None if record["is_deleted"] else record["value"]
+    registers.write(record["scope"], record["name"], value, stamp=stamp, author=record["author"])
+
+
+def _take_frontiers(frontiers: Mapping[str, int]) -> None:
+    own_writers = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
+    for text, frontier in frontiers.items():
+        actor = int(text)
+        if actor in own_writers or frontier <= 0:
+            continue
+        row, _ = AppliedActor.objects.get_or_create(actor=actor)
+        ranges = AppliedRanges.from_json({"frontier": row.frontier, "islands": row.islands})
+        state = ranges.add_through(1, frontier).to_json()
+        row.frontier, row.islands = state["frontier"], state["islands"]
+        row.last_applied_at = clock.utcnow()
+        row.save()

@@ -1,0 +1,314 @@
+"""Stores a version from another region in a second place of this region.
+
+A dot names one row of the index. But a rule may get another destination while its former copies
+stay, and a version may come by two ways into two buckets. The second place gets a stand-in: a row
+with a dot of this node, which names its original. Among the values of its key it counts as that
+original (`rows.read_siblings`), so later writes, deletes and removals treat it as they would any
+copy. The first place is not touched. Members receive a stand-in as a change of this node.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
+from replication.core.failure_causes import Cause, reason_text
+from replication.log import bucket_state, entries, event_log, notification_hooks
+from replication.log.bucket_state import Place, Places
+from replication.log.core.envelope import ItemResult
+from replication.log.notification_hooks import NOTIFY
+from rs3gw.common import clock, database, identity
+from rs3gw.storage import clock_shards, rows, version_attributes, versions
+from rs3gw.storage.core.attribute_merging import Attribute
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.placing import STAND_IN, is_away
+from rs3gw.storage.core.siblings import NO_DOT, Dot, Sibling, Stamp, join
+from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.version_attributes import VersionDot
+
+FEATURE = "gate"
+# Key of a payload: the copy was withdrawn from its former place, and takes its dot along.
+MOVES = "moves"
+# Returns a change as it may be applied to a bucket, or the refusal.
+Protect = Callable[[ReplicationEvent, Bucket], ReplicationEvent | ItemResult]
+_STORED = (
+    'SELECT seq, bucket_id, key, "placing", origin_region FROM storage_objectversion '
+    "WHERE actor = %s AND seq IN"
+)
+_KEYS = 'SELECT key FROM storage_objectversion WHERE "placing" >= %s AND bucket_id = %s AND key IN'
+
+
+@dataclass(frozen=True, slots=True)
+class _Row:
+    """Where a dot is stored."""
+
+    bucket_id: int
+    key: str
+    placing: int
+    origin_region: str
+
+    def is_at(self, bucket: Bucket, key: str) -> bool:
+        return (self.bucket_id, self.key) == (bucket.pk, key)
+
+
+@dataclass(frozen=True, slots=True)
+class Handled:
+    """The result of a change for a second place, and the shard of the log that passes it on."""
+
+    code: str
+    reason: str = ""
+    shard: int | None = None
+
+
+def is_forged(event: ReplicationEvent) -> bool:
+    """Return whether an event has fields that only members may send."""
+    payload = event.payload
+    is_named = ORIGINAL in payload or OF_ORIGINAL in payload
+    return (
+        is_named or entries.placing_of(event) >= STAND_IN or ORIGINAL in payload.get("headers", ())
+    )
+
+
+def candidates(events: Sequence[ReplicationEvent], places: Places) -> frozenset[Dot]:
+    """Return the dots of the events that `apply` must look at; a few queries for a whole batch."""
+    of_keys = [event for event in events if event.kind in entries.KEY_KINDS]
+    stored = _rows_of(filter(None, map(_version_of, of_keys)))
+    repeated = Counter((event.actor, event.seq) for event in of_keys)
+    found = {dot for dot, count in repeated.items() if count > 1}
+    copies: dict[int, list[ReplicationEvent]] = defaultdict(list)
+    for event in of_keys:
+        row, is_object = (
+            stored.get(_version_of(event) or NO_DOT),
+            event.kind in entries.OBJECT_KINDS,
+        )
+        if row is None and is_object and not entries.is_copy(event):
+            continue
+        place = places.find(event)
+        if place is not None and row is None and is_object:
+            copies[place.bucket.pk].append(event)
+        elif place is None or row is None or not row.is_at(place.bucket, event.key):
+            found.add((event.actor, event.seq))
+    for bucket_id, some in copies.items():
+        wanted = sorted({event.key for event in some})
+        keys = {key for (key,) in database.fetch_in(_KEYS, (STAND_IN, bucket_id), wanted)}
+        found.update((event.actor, event.seq) for event in some if event.key in keys)
+    return frozenset(found)
+
+
+def _version_of(event: ReplicationEvent) -> Dot | None:
+    """Return the dot of the version that an event is about; None if the event is malformed."""
+    if event.kind in entries.OBJECT_KINDS:
+        return event.actor, event.seq
+    actor, seq = event.payload.get("of_actor"), event.payload.get("of_seq")
+    if isinstance(actor, int) and isinstance(seq, int) and 0 <= actor | seq < 2**63:
+        return actor, seq
+    return None
+
+
+def _rows_of(dots: Iterable[Dot]) -> dict[Dot, _Row]:
+    by_actor: dict[int, set[int]] = defaultdict(set)
+    for actor, seq in dots:
+        by_actor[actor].add(seq)
+    return {
+        (actor, seq): _Row(*values)
+        for actor, seqs in by_actor.items()
+        for seq, *values in database.fetch_in(_STORED, (actor,), sorted(seqs))
+    }
+
+
+def apply(
+    event: ReplicationEvent, places: Places, inline: Mapping[str, bytes], protect: Protect
+) -> Handled | ReplicationEvent:
+    """Apply another region's change to a stand-in; if it needs none, return the event to apply.
+
+    Runs in the caller's transaction, which has locked the key.
+    """
+    dot, found = _version_of(event), places.find(event)
+    place, is_too_late = found or _place_of_return(event), found is None
+    if dot is None or place is None:
+        return event
+    bucket, row = place.bucket, _rows_of([dot]).get(dot)
+    if row is not None and row.is_at(bucket, event.key):
+        return event
+    if row is not None and row.origin_region == settings.RS3GW_REGION:
+        # Other regions neither move nor multiply what was written here.
+        return Handled("superseded")
+    siblings = rows.read_siblings(bucket.pk, event.key)
+    current = next((s for s in siblings if (s.stamp.actor, s.stamp.seq) == dot), None)
+    if event.kind not in entries.OBJECT_KINDS:
+        if current is not None:
+            return _change_attribute(event, bucket, current, protect)
+        return event if row is None else Handled("superseded")
+    if current is None and not is_too_late:
+        if row is None:
+            return event
+        if is_away(row.placing) and row.placing < entries.placing_of(event):
+            return replace(event, payload={**event.payload, MOVES: True})
+        if is_away(row.placing) and PLACED not in event.payload:
+            # The log repeats a write whose copy a rule has removed since. A job decides about it.
+            return Handled("duplicate")
+    handled = _write_version(event, bucket, siblings, inline, protect)
+    places.settle(place)
+    return handled
+
+
+def keep_former_copy(event: ReplicationEvent, places: Places) -> int | None:
+    """Leave a stand-in for a copy that a member's event takes away; return the shard of its event.
+
+    That member had not yet received the copy in its former place, or it would have kept it there.
+    """
+    placing, dot = entries.placing_of(event), (event.actor, event.seq)
+    if MOVES in event.payload or placing >= STAND_IN:
+        return None
+    row = _rows_of([dot]).get(dot)
+    if row is None or is_away(row.placing) or row.placing >= placing:
+        return None
+    place = places.find(event)
+    is_own = row.origin_region == settings.RS3GW_REGION
+    if place is None or is_own or row.is_at(place.bucket, event.key):
+        return None
+    if cluster_selectors.nodes_without(FEATURE):
+        return None
+    bucket = Bucket.objects.get(pk=row.bucket_id)
+    siblings = rows.read_siblings(bucket.pk, row.key)
+    [entry] = rows.read_entries([one.row_id for one in siblings if one.row_dot == dot])
+    former = entries.entry_event(entry, bucket, origin_region=row.origin_region)
+    own, shard, position = _store(former, bucket, version_attributes.read(VersionDot(*dot)))
+    event_log.append(replace(own, created_at_ms=clock.now_ms()), shard=shard, position=position)
+    return shard
+
+
+def _place_of_return(event: ReplicationEvent) -> Place | None:
+    """Make room for a version that was deleted with its bucket; None if it stays deleted."""
+    place = bucket_state.known_place(event.bucket_incarnation)
+    if place is None or not may_return(event, place):
+        return None
+    place.drop_deleted_values()
+    return place
+
+
+def may_return(event: ReplicationEvent, place: Place) -> bool:
+    """Return whether a version that was deleted with its bucket is stored again.
+
+    Any job fills a bucket that was made again. Only a job that refills brings a deleted one back.
+    """
+    is_wanted = place.bucket.state == BucketState.LIVE or REFILLS in event.payload
+    return entries.is_copy(event) and is_wanted
+
+
+def _write_version(
+    event: ReplicationEvent,
+    bucket: Bucket,
+    siblings: Sequence[Sibling],
+    inline: Mapping[str, bytes],
+    protect: Protect,
+) -> Handled:
+    same = [one for one in siblings if one.version_id == event.version_id]
+    result = join(same, versions.sibling_of(entries.event_entry(event, bucket)))
+    if result.outcome != "applied":
+        return Handled(result.outcome)
+    if old_members := cluster_selectors.nodes_without(FEATURE):
+        return _wait_for_upgrade(event, old_members)
+    checked = protect(event, bucket)
+    if isinstance(checked, ItemResult):
+        return Handled(checked.code, checked.reason)
+    for sha256, _ in entries.event_bodies(checked):
+        if sha256 in inline:
+            rows.upsert_inline(sha256, inline[sha256])
+    written = Stamp(event.actor, event.seq, event.hlc)
+    # Tags and locks that were set here outlast a new decision of the rule.
+    earlier = [one.row_dot for one in result.dropped if one.stamp == written]
+    changes = [change for dot in earlier for change in version_attributes.read(VersionDot(*dot))]
+    own, shard, position = _store(checked, bucket, [*changes, *entries.event_changes(checked)])
+    return _log(own, checked, bucket, shard, position)
+
+
+def _store(
+    event: ReplicationEvent, bucket: Bucket, changes: Iterable[Attribute]
+) -> tuple[ReplicationEvent, int, int]:
+    """Store the stand-in of a version; return its event, and the shard and position for that."""
+    shard = clock_shards.shard_of(bucket.name, event.key)
+    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    entry, version = _stand_in(event, bucket, stamp), VersionDot(stamp.actor, stamp.seq)
+    for change in changes:
+        version_attributes.write(version, change)
+    versions.merge_entry(entry, inline=None)
+    own = entries.entry_event(
+        entry, bucket, origin_region=settings.RS3GW_REGION, changes=version_attributes.read(version)
+    )
+    return own, shard, position
+
+
+def _stand_in(event: ReplicationEvent, bucket: Bucket, stamp: Stamp) -> Entry:
+    """Return the version of an event under a dot of this node. Time and context stay."""
+    entry = entries.event_entry(event, bucket)
+    return replace(
+        entry,
+        actor=stamp.actor,
+        seq=stamp.seq,
+        origin_node=identity.load().node_id,
+        origin_region=settings.RS3GW_REGION,
+        headers=replace(entry.headers, original=_original(event)),
+        placing=STAND_IN + entry.placing,
+    )
+
+
+def _original(event: ReplicationEvent) -> dict[str, int | str]:
+    return {
+        "actor": event.actor,
+        "seq": event.seq,
+        "region": event.origin_region,
+        "node": event.origin_node,
+    }
+
+
+def _wait_for_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> Handled:
+    """Refuse a version, because older members would take its stand-in for a write of its own."""
+    if not entries.is_copy(event) or is_away(entries.placing_of(event)):
+        # A lane goes on. The copy job of the rule reports the version as missing.
+        return Handled("superseded")
+    message = f"it has this version in another place; upgrade {', '.join(old_members)} there"
+    return Handled("parked", reason_text(Cause.NEEDS_UPGRADE, message))
+
+
+def _change_attribute(
+    event: ReplicationEvent, bucket: Bucket, stand_in: Sibling, protect: Protect
+) -> Handled:
+    checked = protect(event, bucket)
+    if isinstance(checked, ItemResult):
+        return Handled(checked.code, checked.reason)
+    actor, seq = stand_in.row_dot
+    if not version_attributes.write(VersionDot(actor, seq), entries.event_attribute(checked)[1]):
+        return Handled("superseded")
+    shard = clock_shards.shard_of(bucket.name, event.key)
+    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    payload = {name: value for name, value in checked.payload.items() if name != NOTIFY}
+    payload |= {"of_actor": actor, "of_seq": seq, ORIGINAL: _original(event)}
+    payload[OF_ORIGINAL] = [stand_in.stamp.actor, stand_in.stamp.seq]
+    own = replace(
+        checked,
+        actor=stamp.actor,
+        seq=stamp.seq,
+        origin_node=identity.load().node_id,
+        origin_region=settings.RS3GW_REGION,
+        via=(),
+        payload=payload,
+    )
+    return _log(own, checked, bucket, shard, position)
+
+
+def _log(
+    own: ReplicationEvent, arrived: ReplicationEvent, bucket: Bucket, shard: int, position: int
+) -> Handled:
+    """Log this node's event for the members, with the notifications of the one that arrived."""
+    # Members count it among this node's changes, which they do not for copies.
+    payload = {name: value for name, value in own.payload.items() if name not in (COPIED, REFILLS)}
+    if bucket.notification:
+        attached = notification_hooks.attach(replace(arrived, payload=payload), bucket)
+        payload = dict(attached.payload)
+    own = replace(own, payload=payload, created_at_ms=clock.now_ms())
+    event_log.append(own, shard=shard, position=position)
+    return Handled("applied", shard=shard)

@@ -1,0 +1,1 @@
+"""Sends the log to other nodes and regions: lanes, links, and bandwidth limits."""

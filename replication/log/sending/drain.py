@@ -1,0 +1,491 @@
+"""Sends the changes of a lane to its destination, batch after batch.
+
+While the destination takes in a batch, this end records the outcome of the batch before it and
+prepares the next one. An event that the destination does not take gets a row in `Delivery`, so it
+never blocks the others. If a whole request fails, the lane backs off. Large bodies are left to
+`replication.log.sending.large_transfers`.
+
+Each commit waits for the disk, which the writes of clients need too. So the lane's row is saved a
+few times a second only, in a thread of its own, and a worker that has sent everything watches the
+log for a moment before it gives the lane back. After a crash some events are sent twice; their
+receiver recognises them.
+"""
+
+import contextlib
+import logging
+import math
+import random
+import threading
+from collections.abc import Callable, Collection, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextvars import copy_context
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+
+from django.conf import settings
+from django.db import connection
+from django.db.models import F
+
+from cluster import transport as cluster_transport
+from cluster.services import LeaveProgress
+from replication.log import event_log
+from replication.log.core import batch_results
+from replication.log.core.circuit_breaker import Permission
+from replication.log.core.envelope import ItemResult
+from replication.log.errors import ControlError
+from replication.log.senders import Parcel, Retries, Route, Send, Sender
+from replication.log.sending import (
+    deliveries,
+    event_transport,
+    lanes,
+    large_transfers,
+    link_breakers,
+    throttling,
+    worker_wakeup,
+)
+from replication.log.sending.event_transport import PeerSender
+from replication.log.sending.lane_routes import route_of
+from replication.log.status import lane_counters
+from replication.models import Delivery, DeliveryState, DestinationKind, Lane
+from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common.database import release_connections
+from rs3gw.common.logs import request_ids
+from rs3gw.common.logs.log_format import fields
+from rs3gw.storage import commit
+
+logger = logging.getLogger(__name__)
+SAVE_SECONDS = 0.25
+WATCH_SECONDS = 0.5
+DRAIN_SECONDS_MAX = 50.0
+LIMIT_SLEEP_SECONDS_MAX = 0.25
+FINISH_STALL_SECONDS_MAX = 600.0
+FINISH_TURN_SECONDS = 1.0
+FINISH_PAUSE_SECONDS = 0.2
+# Half of the threads, so that lanes with changes never wait for a thread that only watches.
+_watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2))
+_writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
+BATCH_BODY_BYTES_MAX = 4 * 2**20
+# To ask a member what it has costs as much as sending it this many changes once more.
+UNASKED_EVENTS_MAX = 20
+_ANY_RETRY = (
+    "SELECT 1 FROM replication_delivery WHERE lane_id = %s AND state = 'retry' AND stream = '' "
+    "LIMIT 1"
+)
+LEASE_LOST = "The lane's lease was lost to another worker."
+NOT_MEANT = "It is not meant for this destination any more."
+
+
+class LeasedLane:
+    """A lane that this worker has leased, with the progress that its row does not show yet."""
+
+    def __init__(self, lane: Lane) -> None:
+        self.lane = lane
+        self.link = link_breakers.of_lane(lane)
+        self.delivered = 0
+        self._events = 0
+        self._lag_seconds = 0.0
+        self._is_changed = False
+        self._saved_at = clock.monotonic()
+        self._writing: Future[bool] | None = None
+
+    def advance(self, cursor: int, events: int, lag_seconds: float = 0.0) -> None:
+        """Move the cursor: the destination took so many `events`, the oldest `lag_seconds` old.
+
+        Raises:
+            NotTried: Another worker has taken the lane; noticed when the row is saved.
+        """
+        self.lane.cursor = cursor
+        self._events += events
+        self._lag_seconds = lag_seconds
+        self._is_changed = True
+        if clock.monotonic() - self._saved_at < SAVE_SECONDS:
+            return
+        if connection.in_atomic_block:
+            self.save()
+        elif self._writing is None or self._writing.done():
+            self._finish_writing()
+            self._writing = _writer.submit(_write_in_thread, self.lane, self._take_progress())
+
+    def save(self) -> None:
+        """Save the progress and renew the lease.
+
+        Raises:
+            NotTried: Another worker has taken the lane.
+        """
+        self._finish_writing()
+        if self._is_changed and not _write(self.lane, self._take_progress()):
+            raise link_breakers.NotTried(LEASE_LOST)
+
+    def _finish_writing(self) -> None:
+        """Wait for the save under way, so that an older cursor never replaces a newer one."""
+        writing, self._writing = self._writing, None
+        if writing is not None and not writing.result(lanes.LEASE_SECONDS):
+            raise link_breakers.NotTried(LEASE_LOST)
+
+    def close(self) -> None:
+        if self._writing is not None:
+            wait([self._writing], lanes.LEASE_SECONDS)
+        lanes.release(self.lane, **(self._take_progress() if self._is_changed else {}))
+
+    def wait_for_more(self) -> bool:
+        """Wait a moment for new changes; return whether there are any and the lease still holds."""
+        is_leased = False
+
+        def has_grown() -> bool:
+            nonlocal is_leased
+            log_end, is_leased = lanes.log_end_and_lease(self.lane)
+            return log_end > self.lane.cursor
+
+        if not _watching.acquire(blocking=False):
+            return False
+        try:
+            return worker_wakeup.wait_until(has_grown, self.lane.shard, WATCH_SECONDS) and is_leased
+        finally:
+            _watching.release()
+
+    def _take_progress(self) -> dict[str, object]:
+        """Return the changes to the lane's row; they count as saved."""
+        events, self._events, self._is_changed = self._events, 0, False
+        # The row is not read again during the lease, so this copy must forget old errors too.
+        self.lane.attempts, self.lane.last_error = 0, ""
+        self._saved_at = clock.monotonic()
+        return {
+            "cursor": self.lane.cursor,
+            "events_delivered": F("events_delivered") + events,
+            "attempts": 0,
+            "next_attempt_at": None,
+            "last_error": "",
+            "last_success_at": clock.utcnow(),
+            "last_lag_seconds": self._lag_seconds,
+            **lane_counters.unsaved(self.lane),
+        }
+
+
+def _write(lane: Lane, progress: dict[str, object]) -> bool:
+    """Save progress and renew the lease; return False if the lease was lost."""
+    lease_until = clock.utcnow() + timedelta(seconds=lanes.LEASE_SECONDS)
+    return lanes.update_leased(lane, lease_until=lease_until, **progress)
+
+
+def _write_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
+    try:
+        # A commit of its own would keep all writers out until the disk has synced it.
+        return commit.run(partial(_write, lane, progress))
+    finally:
+        release_connections()
+
+
+@dataclass(slots=True)
+class Batch:
+    """What is sent over a lane at once.
+
+    Attributes:
+        retries: The retries among `parcels`, with their rows.
+        for_streams: New events that are left to streams, with their streams.
+        end: The log position up to which the batch reaches.
+        is_last: Whether nothing after it can be sent now.
+    """
+
+    parcels: Sequence[Parcel]
+    send: Send
+    retries: Retries
+    for_streams: Sequence[tuple[Parcel, str]]
+    end: int
+    is_last: bool
+
+
+class BatchPipeline:
+    """Sends batches over a leased lane."""
+
+    def __init__(self, leased: LeasedLane, route: Route, sender: Sender) -> None:
+        self._leased, self._lane = leased, leased.lane
+        self._route, self._sender = route, sender
+        self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
+        self._flow = throttling.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
+        self._next: Batch | None = None
+        self._pending_record: Callable[[], None] | None = None
+
+    def is_current(self) -> bool:
+        """Return whether rules and link still allow this connection; members get everything."""
+        return not self._is_to_region or (
+            isinstance(self._sender, PeerSender)
+            and route_of(self._lane) is self._route
+            and link_breakers.get(self._leased.link).permission(clock.now()) is Permission.SEND
+        )
+
+    def send_all(self, deadline: float) -> bool:
+        """Send what the lane has; return whether it can go on as soon as the log grows.
+
+        Raises:
+            PeerError: The destination did not take a batch; the fate of its events is unknown.
+            Halted: The transfer must end.
+        """
+        try:
+            while clock.monotonic() < deadline and not stopping.is_stopping():
+                batch, self._next = self._next, None
+                if batch is None:
+                    self._record_answered()
+                    batch = self._prepare(self._lane.cursor)
+                if batch is None:
+                    # The probe may have been the only request, so record its success.
+                    deliveries.note_success(self._leased.link)
+                else:
+                    self._send(batch)
+                if batch is None or batch.is_last:
+                    # Events that are too young yet are found by the sweep.
+                    return not self._route.head_start_seconds
+                if self._must_wait_for_limits():
+                    return False
+        finally:
+            self._record_answered()
+        return True
+
+    def _prepare(self, after: int, in_flight: Collection[int] = ()) -> Batch | None:
+        """Return the batch that follows the log position `after`, None if there is nothing.
+
+        `in_flight` has the ids of the retries that are being sent at the moment.
+        """
+        lane, route, sender = self._lane, self._route, self._sender
+        window = deliveries.window(self._leased.link)
+        events_max = window.of(route.events_max)
+        retries = self._due_retries(batch_results.retries_per_batch(events_max), in_flight)
+        new_max = batch_results.new_events_per_batch(events_max, len(retries))
+        read = event_log.read_after(lane.shard, after, new_max)
+        small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
+        bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
+        if self._is_to_region:
+            bytes_max = throttling.batch_bytes(lane, None, bytes_max)
+        head_start = route.head_start_seconds
+        count = batch_results.plan_batch(
+            [entry.event for entry in read],
+            small_bytes_max=small_bytes_max,
+            total_bytes_max=bytes_max,
+            newest_ms=(clock.now() - head_start) * 1000 if head_start else math.inf,
+        )
+        new = read[:count]
+        if not new and not retries:
+            return None
+        selected = filter(None, map(route.select, new))
+        for_lane, for_streams = large_transfers.split(lane, selected, small_bytes_max)
+        parcels = [parcel for _, parcel in retries] + for_lane
+        send: Send = partial(sender.send, parcels)
+        if parcels and isinstance(sender, PeerSender):
+            send = sender.prepare(parcels)
+        return Batch(
+            parcels=parcels,
+            send=send,
+            retries=retries,
+            for_streams=for_streams,
+            end=new[-1].position if new else after,
+            is_last=not new or len(new) == len(read) < new_max,
+        )
+
+    def _due_retries(self, count_max: int, in_flight: Collection[int]) -> Retries:
+        """Return the retries that are due, and skip those that no rule selects any more."""
+        if database.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
+            return ()
+        due = Delivery.objects.filter(
+            lane=self._lane,
+            state=DeliveryState.RETRY,
+            stream="",
+            next_attempt_at__lte=clock.utcnow(),
+        ).exclude(pk__in=in_flight)
+        by_event = {d.event_id: d for d in due.order_by("next_attempt_at")[:count_max]}
+        entries = event_log.read_rows(list(by_event))
+        retries = [(by_event[entry.row_id], self._route.select(entry)) for entry in entries]
+        obsolete = [row.pk for row, parcel in retries if parcel is None]
+        if obsolete:
+            Delivery.objects.filter(pk__in=obsolete).update(
+                state=DeliveryState.SKIPPED, reason=NOT_MEANT, settled_at=clock.utcnow()
+            )
+        return [(row, parcel) for row, parcel in retries if parcel is not None]
+
+    def _send(self, batch: Batch) -> None:
+        if batch.for_streams:
+            large_transfers.leave_to_streams(self._lane, batch.for_streams)
+        started = clock.monotonic()
+        request_ids.begin_batch()
+        # The outcome is logged during the next batch, with the request id of this one.
+        context = copy_context()
+        results: list[ItemResult] = []
+        if batch.parcels:
+            self._flow.meanwhile = partial(self._work_meanwhile, batch)
+            sent_bytes, results = self._flow.send(batch.send)
+            if self._is_to_region:
+                throttling.charge_rules(batch.parcels, sent_bytes)
+            deliveries.note_success(self._leased.link, clock.monotonic() - started)
+        self._record_answered()
+        self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
+
+    def _record_answered(self) -> None:
+        """Record the outcome of the batch that was answered last."""
+        record, self._pending_record = self._pending_record, None
+        if record is not None:
+            record()
+
+    def _work_meanwhile(self, batch: Batch) -> None:
+        """Use the time until the answer arrives; may be called more than once for a batch."""
+        self._record_answered()
+        if not batch.is_last and self._next is None:
+            self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
+
+    def _record_outcome(self, batch: Batch, results: Sequence[ItemResult], started: float) -> None:
+        acked, oldest_seconds = deliveries.record(
+            self._lane, batch.parcels, results, batch.retries, started
+        )
+        if batch.retries:
+            done = [row.pk for row, parcel in batch.retries if parcel.entry.position in acked]
+            Delivery.objects.filter(pk__in=done).update(
+                state=DeliveryState.DONE, settled_at=clock.utcnow()
+            )
+        self._leased.delivered += len(acked)
+        self._leased.advance(batch.end, len(acked), oldest_seconds)
+
+    def _must_wait_for_limits(self) -> bool:
+        """Return whether the lane gives its thread to others until its limits allow more."""
+        lane = self._lane
+        seconds = self._flow.debt_seconds()
+        if seconds <= LIMIT_SLEEP_SECONDS_MAX:
+            if seconds:
+                clock.sleep(seconds)
+            return False
+        lane_counters.sent(lane.pk, 0, seconds)
+        self._record_answered()
+        self._leased.save()
+        next_at = clock.utcnow() + timedelta(seconds=seconds)
+        return lanes.update_leased(lane, next_attempt_at=next_at)
+
+
+def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool = False) -> int:
+    """Send what a lane has, unless another worker does; return the number of delivered events.
+
+    No batch begins after `seconds_max`. With `stays`, it waits a moment for more at the end.
+    """
+    delivered = 0
+    deadline = clock.monotonic() + seconds_max
+    while True:
+        lane = lanes.take_lease(lane_id, clock.utcnow())
+        if lane is None:
+            return delivered
+        leased = LeasedLane(lane)
+        try:
+            can_go_on = _drain_leased(leased, deadline, stays=stays)
+        finally:
+            leased.close()
+        delivered += leased.delivered
+        # Nobody was woken for a change that was committed during the lease, so check again.
+        if not can_go_on or stopping.is_stopping() or clock.monotonic() > deadline:
+            return delivered
+        if lane_id not in lanes.waiting_lane_ids([lane.shard]):
+            return delivered
+
+
+def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool) -> bool:
+    """Return whether the lane can go on at once."""
+    try:
+        pipeline = _connect(leased)
+        while pipeline is not None and pipeline.send_all(deadline):
+            has_time = stays and clock.monotonic() < deadline and not stopping.is_stopping()
+            if not has_time or not leased.wait_for_more():
+                return True
+            if not pipeline.is_current():
+                pipeline = _connect(leased)
+    except throttling.Halted:
+        pass
+    except cluster_transport.PeerError as error:
+        with contextlib.suppress(link_breakers.NotTried):
+            leased.save()
+        _back_off(leased.lane, error)
+    return False
+
+
+def _connect(leased: LeasedLane) -> BatchPipeline | None:
+    """Connect to the lane's destination; return None if nothing can be sent there now."""
+    lane = leased.lane
+    route = route_of(lane)
+    if route is None:
+        return None
+    sender = deliveries.connect(leased.link, route)
+    if sender is None:
+        lanes.update_leased(lane, next_attempt_at=link_breakers.next_try_at(leased.link))
+        return None
+    if lane.destination_kind == DestinationKind.MEMBER:
+        _skip_confirmed(leased, route, sender)
+    return BatchPipeline(leased, route, sender)
+
+
+def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
+    """Skip what a member already has from direct pushes or from a drain that was cut off.
+
+    Its first answer to this process also tells which versions of the protocol it speaks.
+    """
+    if not isinstance(sender, PeerSender):
+        return
+    lane = leased.lane
+    is_pushed = route.head_start_seconds > 0
+    is_short = event_log.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
+    if is_short and not is_pushed and sender.client.address in cluster_transport.protocol_versions:
+        return
+    actor = identity.load().actor | lane.shard
+    frontier = event_transport.read_frontiers(sender.client).get(actor, 0)
+    confirmed = event_log.position_confirmed(lane.shard, lane.cursor, actor, frontier)
+    if confirmed > lane.cursor:
+        leased.advance(confirmed, confirmed - lane.cursor)
+
+
+def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
+    """Back off until the link may be tried again, or as long as a busy peer asks for."""
+    link = link_breakers.of_lane(lane)
+    asked_seconds = deliveries.note_failure(link, error)
+    if asked_seconds is not None:
+        wait_seconds, attempts, message = asked_seconds, lane.attempts, lane.last_error
+    else:
+        wait_seconds = batch_results.lane_back_off(lane.attempts + 1, random.Random())
+        attempts, message = lane.attempts + 1, error.message
+    now = clock.utcnow()
+    lanes.update_leased(
+        lane,
+        attempts=attempts,
+        next_attempt_at=max(now + timedelta(seconds=wait_seconds), link_breakers.next_try_at(link)),
+        last_error=message,
+        last_error_at=now if attempts > lane.attempts else lane.last_error_at,
+    )
+    outcome = link_breakers.outcome_of(error)
+    logger.info(
+        "lane to %s waits %.1f s: %s",
+        lane.destination,
+        wait_seconds,
+        error.message,
+        extra=fields(destination=lane.destination, cause=outcome and outcome.value),
+    )
+
+
+def finish_members(progress: LeaveProgress) -> None:
+    """Deliver all changes that only this node has to the members, before it leaves.
+
+    Raises:
+        ControlError: Nothing could be delivered for `FINISH_STALL_SECONDS_MAX`.
+        LeaveCancelled: An operator cancelled the leave.
+    """
+    total, least = 0, None
+    deadline = clock.monotonic() + FINISH_STALL_SECONDS_MAX
+    while True:
+        waiting = lanes.unfinished_member_lanes()
+        left = sum(waiting.values())
+        total = max(total, left)
+        progress.report("delivering changes to the other nodes", total - left, total)
+        if not waiting:
+            return
+        if least is None or left < least:
+            least, deadline = left, clock.monotonic() + FINISH_STALL_SECONDS_MAX
+        if clock.monotonic() > deadline:
+            names = ", ".join(sorted({lane.destination for lane in waiting}))
+            raise ControlError(
+                f"Changes are still waiting to be sent to {names}; the node stays until they are "
+                "delivered."
+            )
+        for lane in waiting:
+            drain(lane.pk, seconds_max=FINISH_TURN_SECONDS)
+            large_transfers.carry_all(lane.pk, seconds_max=FINISH_TURN_SECONDS)
+        clock.sleep(FINISH_PAUSE_SECONDS)

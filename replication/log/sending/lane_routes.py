@@ -1,0 +1,38 @@
+"""Where each lane leads now."""
+
+from cluster import selectors as cluster_selectors
+from cluster import transport as cluster_transport
+from cluster.conf import default_write_mode
+from cluster.core.config import ReplicationMode
+from replication.log.event_log import LogEntry
+from replication.log.senders import Parcel, Route
+from replication.log.sending.event_transport import PeerSender
+from replication.log.status import member_progress
+from replication.models import DestinationKind, Lane
+from rs3gw.common.slots import Slot
+
+# In quorum and sync mode the writer pushes its changes itself; the lane sends what is left.
+PUSH_HEAD_START_SECONDS = 2.0
+# The route to the region of this name; rules and pairings decide it.
+region_route: Slot[[str], Route | None] = Slot()
+
+
+def route_of(lane: Lane) -> Route | None:
+    """Return how to send to a lane's destination, None if nothing can be sent there now."""
+    if lane.destination_kind == DestinationKind.REGION:
+        return region_route(lane.destination)
+    node_id = lane.destination
+    node = cluster_selectors.member(node_id)
+    if node is None or member_progress.is_rejoining():
+        return None
+
+    def select(entry: LogEntry) -> Parcel | None:
+        event = entry.event
+        return None if event.origin_node == node_id or node_id in event.via else Parcel(entry)
+
+    is_async = default_write_mode() == ReplicationMode.ASYNCHRONOUS
+    return Route(
+        lambda: PeerSender(cluster_transport.client(node)),
+        select,
+        head_start_seconds=0.0 if is_async else PUSH_HEAD_START_SECONDS,
+    )

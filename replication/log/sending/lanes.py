@@ -1,0 +1,279 @@
+"""Creates lanes, finds those with events to send, and leases them to workers."""
+
+from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import lru_cache
+from typing import Any
+from uuid import uuid4
+
+from django.conf import settings
+from django.db.models import Count, F, Min, Q
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import NodeInfo
+from replication.core.failure_causes import Cause
+from replication.log import event_log, region_hooks
+from replication.log.core.batch_results import LANE_BACK_OFF_CAP_SECONDS
+from replication.log.status import member_progress
+from replication.models import (
+    BucketReplicationConfig,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    Lane,
+    LaneState,
+    ReplicationEventRecord,
+)
+from rs3gw.common import clock, database, identity, process_state
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.clock_shards import shard_count
+from rs3gw.storage.models import ClockShard
+
+LEASE_SECONDS = 60
+# How long the database may take to answer a query that compares with the present time.
+QUERY_SECONDS_MAX = 60
+# Tokens of this process's leases begin with `_PROCESS`; `_in_use` has those that still count.
+_PROCESS = uuid4().hex[:8]
+_in_use: set[str] = set()
+_GROWN = (
+    "SELECT l.id, l.shard, l.next_attempt_at, l.lease_until FROM replication_lane l "
+    "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
+    "WHERE l.state = 'running' AND (l.destination_kind <> 'member' OR (%s AND NOT EXISTS "
+    "(SELECT 1 FROM replication_eviction e WHERE e.node_id = %s AND e.ended_at IS NULL)))"
+)
+_WAITING = (
+    "SELECT EXISTS (SELECT 1 FROM replication_delivery WHERE state = 'retry') OR EXISTS "
+    "(SELECT 1 FROM replication_lane l LEFT JOIN storage_clockshard c ON c.shard = l.shard "
+    "WHERE l.lease_token <> '' OR (l.state = 'running' AND l.cursor < c.position))"
+)
+_LOG_END_AND_LEASE = (
+    "SELECT c.position, l.lease_until FROM storage_clockshard c LEFT JOIN replication_lane l "
+    "ON l.id = %s AND l.lease_token = %s AND l.state = 'running' WHERE c.shard = %s"
+)
+all_lanes = prepared(Lane.objects.all())
+_first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
+_regions_of_rules = prepared(
+    BucketReplicationConfig.objects.filter(is_enabled=True).values_list("region__name")
+)
+# This also ends a running lease: its worker would save a position of the old run.
+_RESET: dict[str, Any] = {
+    "cursor": 0,
+    "attempts": 0,
+    "next_attempt_at": None,
+    "lease_token": "",
+    "lease_until": None,
+}
+
+
+def ensure_lanes() -> None:
+    """Create the lanes that membership and rules ask for, and delete those of nodes that have left.
+
+    A lane to a member begins at the oldest event of the log, so the member also gets what was
+    written before it was known. A member whose writer id has changed has a new disk, and its lane
+    begins again. An evicted member has no lane.
+    """
+    evicted = member_progress.evicted_ids()
+    peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
+    existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
+    wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
+    shared = region_hooks.with_shared_settings()
+    names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
+    wanted += [(DestinationKind.REGION.value, name) for name in names]
+    for kind, name in wanted:
+        for shard in range(shard_count()):
+            if (kind, name, shard) not in existing:
+                Lane.objects.get_or_create(destination_kind=kind, destination=name, shard=shard)
+    _restart_lanes_of_new_disks(peers, list(existing.values()))
+    if cluster_selectors.own_removal() is not None:
+        # A removed node knows no members. After it has joined again, its lanes go on where they
+        # stopped.
+        return
+    member_ids = {node.node_id for node in peers}
+    for (kind, name, _), lane in existing.items():
+        if kind == DestinationKind.MEMBER and name not in member_ids:
+            lane.delete()
+
+
+def _restart_lanes_of_new_disks(peers: Sequence[NodeInfo], existing: Sequence[Lane]) -> None:
+    actors = {node.node_id: node.actor for node in peers if node.actor}
+    for lane in existing:
+        actor = actors.get(lane.destination)
+        if lane.destination_kind != DestinationKind.MEMBER or actor is None:
+            continue
+        if lane.peer_actor != actor:
+            is_new_disk = lane.peer_actor != 0
+            Lane.objects.filter(pk=lane.pk).update(
+                peer_actor=actor, **(_RESET if is_new_disk else {})
+            )
+
+
+def restart_region_lanes(region_name: str, bucket: str = "") -> None:
+    """Send the log to a region again, from a bucket's first event on: a rule selects more of it."""
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region_name)
+    lanes.update(**_RESET | {"cursor": F("cursor") if bucket else 0})
+    events = ReplicationEventRecord.objects.filter(bucket=bucket)
+    for shard, first in events.values_list("shard").annotate(Min("position")):
+        lanes.filter(shard=shard, cursor__gte=first).update(cursor=first - 1)
+
+
+def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:
+    """Return the lanes of these shards that have new events and no worker, with one statement."""
+    now = clock.utcnow()
+    backoff_end, lease_end = _longest_ends(now)
+    grown = database.fetch_all(_GROWN, (for_members, identity.load().node_id))
+    return [
+        lane_id
+        for lane_id, shard, backoff_until, leased_until in grown
+        if shard in shards
+        and not _is_within(backoff_until, now, backoff_end)
+        and not _is_within(leased_until, now, lease_end)
+    ]
+
+
+def _is_within(moment: object, start: datetime, end: datetime) -> bool:
+    return moment is not None and start < database.moment(moment) <= end
+
+
+def is_anything_waiting() -> bool:
+    """Return whether any event waits for a destination, or is on its way there."""
+    row = database.fetch_one(_WAITING, ())
+    return row is not None and bool(row[0])
+
+
+def due_lane_ids() -> list[int]:
+    """Return the lanes with new events or due retries that no worker has leased."""
+    due = waiting_lane_ids(range(shard_count()))
+    if not _first_retry():
+        return due
+    now = clock.utcnow()
+    retrying = Lane.objects.filter(
+        _is_free(now),
+        state=LaneState.RUNNING,
+        deliveries__state=DeliveryState.RETRY,
+        deliveries__stream="",
+        deliveries__next_attempt_at__lte=now,
+    )
+    if member_progress.is_rejoining():
+        retrying = retrying.exclude(destination_kind=DestinationKind.MEMBER)
+    return sorted({*due, *retrying.values_list("pk", flat=True).distinct()})
+
+
+def _is_free(now: datetime) -> Q:
+    """Return the condition that a lane is neither leased nor backing off.
+
+    A time that is too far in the future was saved while the clock was wrong, and counts as over.
+    """
+    backoff_end, lease_end = _longest_ends(now)
+    backs_off = Q(next_attempt_at__gt=now, next_attempt_at__lte=backoff_end)
+    is_leased = Q(lease_until__gt=now, lease_until__lte=lease_end)
+    return ~backs_off & ~is_leased
+
+
+def _longest_ends(now: datetime) -> tuple[datetime, datetime]:
+    """Return until when a lane can back off, and until when it can be leased, at most."""
+    longest = max(LANE_BACK_OFF_CAP_SECONDS, settings.RS3GW_BREAKER_OPEN_MAX_SECONDS)
+    return (
+        now + timedelta(seconds=longest + QUERY_SECONDS_MAX),
+        now + timedelta(seconds=LEASE_SECONDS + QUERY_SECONDS_MAX),
+    )
+
+
+def take_lease(lane_id: int, now: datetime) -> Lane | None:
+    """Lease a lane and return it; None if another worker has it or it must not be sent now."""
+    token = _PROCESS + uuid4().hex[len(_PROCESS) :]
+    _in_use.add(token)
+    taken = Lane.objects.filter(_is_free(now), pk=lane_id, state=LaneState.RUNNING).update(
+        lease_token=token, lease_until=now + timedelta(seconds=LEASE_SECONDS)
+    )
+    if not taken:
+        _in_use.discard(token)
+        return None
+    return Lane.objects.get(pk=lane_id)
+
+
+def update_leased(lane: Lane, **fields: object) -> bool:
+    """Change a leased lane; return False if the lease was lost."""
+    return Lane.objects.filter(pk=lane.pk, lease_token=lane.lease_token).update(**fields) == 1
+
+
+def log_end_and_lease(lane: Lane) -> tuple[int, bool]:
+    """Return the last position of a lane's shard, and whether the lane runs under this lease."""
+    row = database.fetch_one(_LOG_END_AND_LEASE, (lane.pk, lane.lease_token, lane.shard))
+    position, lease_until = row or (0, None)
+    return position, lease_until is not None and database.moment(lease_until) > clock.utcnow()
+
+
+def release(lane: Lane, **fields: object) -> None:
+    """End the lease of a lane, and change its row at the same time."""
+    # If the database fails now, the next sweep sees that nobody uses this lease.
+    _in_use.discard(lane.lease_token)
+    update_leased(lane, lease_token="", lease_until=None, **fields)
+
+
+def free_abandoned_lanes() -> None:
+    """End leases whose worker is gone.
+
+    A worker that was killed, or whose database failed, could not end them. So a process ends the
+    leases of all others once, at its start. A worker that is still alive notices that it has lost
+    its lease.
+    """
+    _free_leases_of_other_processes()
+    for lane in all_lanes():
+        if lane.lease_token.startswith(_PROCESS) and lane.lease_token not in _in_use:
+            update_leased(lane, lease_token="", lease_until=None)
+
+
+@process_state.resettable
+@lru_cache(maxsize=1)
+def _free_leases_of_other_processes() -> None:
+    others = Lane.objects.exclude(lease_token__startswith=_PROCESS).exclude(lease_token="")
+    others.update(lease_token="", lease_until=None)
+
+
+def confirm_frontiers(node_id: str, frontiers: Mapping[int, int]) -> None:
+    """Move the lanes to a member up to what it reports to have applied of this node's changes.
+
+    These events count as delivered, whoever brought them.
+    """
+    lanes = Lane.objects.filter(
+        destination_kind=DestinationKind.MEMBER, destination=node_id, lease_until__isnull=True
+    )
+    clocks = {shard.shard: shard for shard in ClockShard.objects.all()}
+    for lane in lanes:
+        shard = clocks.get(lane.shard)
+        frontier = frontiers.get(shard.actor, 0) if shard else 0
+        if shard is None or lane.cursor >= shard.position or not frontier:
+            continue
+        confirmed = event_log.position_confirmed(lane.shard, lane.cursor, shard.actor, frontier)
+        if confirmed > lane.cursor:
+            Lane.objects.filter(pk=lane.pk, cursor=lane.cursor).update(
+                cursor=confirmed,
+                events_delivered=F("events_delivered") + confirmed - lane.cursor,
+                last_success_at=clock.utcnow(),
+            )
+
+
+def unfinished_member_lanes() -> dict[Lane, int]:
+    """Return the lanes to members that have not delivered everything, with the number of events.
+
+    Retries count, parked events do not.
+    """
+    positions = dict(ClockShard.objects.values_list("shard", "position"))
+    retrying = Count("deliveries", filter=Q(deliveries__state=DeliveryState.RETRY))
+    members = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
+    return {
+        lane: left
+        for lane in members.annotate(retrying=retrying)
+        if (left := max(0, positions.get(lane.shard, 0) - lane.cursor) + lane.retrying)
+    }
+
+
+def wake_lanes(name: str, *, kind: str = DestinationKind.MEMBER) -> None:
+    """Try the lanes to a member or region at once, because it has come back or was upgraded."""
+    waiting = Delivery.objects.filter(state=DeliveryState.RETRY, cause=Cause.NEEDS_UPGRADE)
+    waiting.filter(lane__destination_kind=kind, lane__destination=name).update(
+        next_attempt_at=clock.utcnow()
+    )
+    Lane.objects.filter(destination_kind=kind, destination=name).update(
+        next_attempt_at=None, attempts=0
+    )

@@ -1,0 +1,304 @@
+"""Sends events that would delay their lane: large bodies, and rules that are out of bandwidth.
+
+The lane passes such an event and leaves a row in `Delivery`, which names a stream. One thread at a
+time sends a stream, for a limited turn. So neither a large body nor a low limit delays other
+events. A body that is interrupted goes on where it stopped.
+"""
+
+import logging
+import random
+import threading
+from collections.abc import Collection, Iterable, Sequence
+from datetime import timedelta
+
+from celery import current_app
+from django.db.models import F
+
+from cluster import transport as cluster_transport
+from replication.core.events import EventKind
+from replication.core.rules import Rule
+from replication.log import body_holders, entries, event_log
+from replication.log.core import bandwidth_shares, batch_results
+from replication.log.core.bandwidth_shares import Traffic
+from replication.log.core.circuit_breaker import BreakerState
+from replication.log.senders import Parcel, Retries, Route, Sender
+from replication.log.sending import deliveries, link_breakers, throttling
+from replication.log.sending.lane_routes import route_of
+from replication.log.sending.throttling import meter
+from replication.log.sending.worker_wakeup import TASK_CARRY
+from replication.log.status import lane_counters
+from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
+from rs3gw.common import clock, stopping
+from rs3gw.common.background_tasks.declarations import Queue
+from rs3gw.common.logs import request_ids
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.models import ObjectVersion
+
+logger = logging.getLogger(__name__)
+TURN_SECONDS = 60.0
+PORTION_EVENTS_MAX = 200
+PORTION_BYTES_MAX = 4 * 2**20
+MESSAGE_SECONDS = 10.0
+OWED_SECONDS_MAX = 0.5
+# The streams that this process is sending.
+_sending: set[tuple[int, str]] = set()
+_lock = threading.Lock()
+_WAITING = (
+    Delivery.objects.filter(state=DeliveryState.RETRY, lane__state=LaneState.RUNNING)
+    .order_by("lane_id", "stream")
+    .values_list("lane_id", "stream")
+)
+_first_stream = prepared(_WAITING.exclude(stream="")[:1])
+
+
+def split(
+    lane: Lane, parcels: Iterable[Parcel], small_bytes_max: int
+) -> tuple[list[Parcel], list[tuple[Parcel, str]]]:
+    """Return the events that are sent with their lane, and the others with their streams.
+
+    `small_bytes_max` is the size of the largest body that is sent with the lane.
+    """
+    for_lane: list[Parcel] = []
+    for_streams: list[tuple[Parcel, str]] = []
+    must_wait: dict[str, bool] = {}
+    always_small_bytes = min(small_bytes_max, throttling.BATCH_BYTES_MIN)
+    for parcel in parcels:
+        rule, stream = parcel.rule, ""
+        if parcel.entry.event.body_size_bytes > always_small_bytes:
+            stream = _stream_of_bodies(lane, parcel, small_bytes_max)
+        if rule is not None and not stream:
+            if rule.name not in must_wait:
+                must_wait[rule.name] = _is_out_of_bandwidth(rule)
+            stream = bandwidth_shares.small_stream(rule.name) if must_wait[rule.name] else ""
+        if stream:
+            for_streams.append((parcel, stream))
+        else:
+            for_lane.append(parcel)
+    return for_lane, for_streams
+
+
+def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
+    # An object that no longer matches its rule is removed there, so no body is sent.
+    wanted = [] if parcel.is_leaving else entries.event_bodies(parcel.event)
+    if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
+        return ""
+    if lane.destination_kind == DestinationKind.MEMBER:
+        wanted = [body for body in wanted if lane.destination in body_holders.holder_ids(body[0])]
+    sizes = [size for _, size in wanted]
+    if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:
+        small_bytes_max = throttling.with_lane_bytes(lane, parcel.rule, small_bytes_max)
+    return bandwidth_shares.stream_of(
+        sizes,
+        parcel.rule.name if parcel.rule else "",
+        parcel.event.key,
+        inline_max_bytes=small_bytes_max,
+    )
+
+
+def _is_out_of_bandwidth(rule: Rule) -> bool:
+    """Return whether small changes of a rule have to wait for its bandwidth limits."""
+    return meter.debt_seconds(throttling.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
+
+
+def leave_to_streams(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
+    """Leave events to their streams, and ask the worker to send those."""
+    now = clock.utcnow()
+    rows = [
+        Delivery(
+            lane=lane,
+            event_id=parcel.entry.row_id,
+            state=DeliveryState.RETRY,
+            stream=stream,
+            next_attempt_at=now,
+            created_at=now,
+        )
+        for parcel, stream in parcels
+    ]
+    # A row may exist from before the lane began again; then the event is sent once more.
+    Delivery.objects.bulk_create(
+        rows,
+        update_conflicts=True,
+        unique_fields=["lane", "event"],
+        update_fields=["state", "stream", "next_attempt_at", "attempts"],
+    )
+    wake_streams((lane.pk, stream) for stream in dict.fromkeys(stream for _, stream in parcels))
+
+
+def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
+    """Ask the worker to send streams; if the message is lost, the sweep asks again."""
+    for lane_id, stream in waiting:
+        try:
+            current_app.send_task(
+                TASK_CARRY,
+                kwargs={"lane_id": lane_id, "stream": stream},
+                queue=Queue.CARRY.value,
+                expires=MESSAGE_SECONDS,
+                ignore_result=True,
+                retry=False,
+            )
+        except Exception as error:  # noqa: BLE001  (the broker may be down in many ways)
+            logger.info(
+                "the broker does not answer; the periodic sweep starts the streams instead: %s",
+                error,
+            )
+            return
+
+
+def due() -> list[tuple[int, str]]:
+    """Return each lane and stream that has something to send and that no thread is sending.
+
+    The rows are read one by one through an index, because there may be very many.
+    """
+    waiting: list[tuple[int, str]] = []
+    last = next(iter(_first_stream()), None)
+    while last is not None:
+        waiting.append(last)
+        lane_id, stream = last
+        same_lane = _WAITING.filter(lane_id=lane_id, stream__gt=stream)
+        others = _WAITING.filter(lane_id__gt=lane_id).exclude(stream="")
+        last = same_lane.first() or others.first()
+    return [key for key in waiting if key not in _sending]
+
+
+def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
+    """Send a stream in order; return whether something is left when the turn ends."""
+    key = (lane_id, stream)
+    with _lock:
+        if key in _sending:
+            return False
+        _sending.add(key)
+    deadline = clock.monotonic() + seconds_max
+    try:
+        lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
+        route = None if lane is None else route_of(lane)
+        rule_name = bandwidth_shares.rule_of(stream)
+        if lane is None or route is None or throttling.is_stopped(lane_id, rule_name):
+            return False
+        return _StreamTurn(lane, route, stream, deadline).run()
+    finally:
+        _sending.discard(key)
+
+
+def carry_all(lane_id: int, *, seconds_max: float) -> None:
+    for due_lane_id, stream in due():
+        if due_lane_id == lane_id:
+            carry(lane_id, stream, seconds_max=seconds_max)
+
+
+class _StreamTurn:
+    def __init__(self, lane: Lane, route: Route, stream: str, deadline: float) -> None:
+        self._lane = lane
+        self._link = link_breakers.of_lane(lane)
+        self._route = route
+        self._stream = stream
+        self._deadline = deadline
+        self._portion: Retries = []
+
+    def _must_end(self) -> bool:
+        return stopping.is_stopping() or clock.monotonic() > self._deadline
+
+    def run(self) -> bool:
+        """Send until nothing is left or the turn ends; return whether something is left."""
+        try:
+            sender = deliveries.connect(self._link, self._route)
+            is_probe = (
+                sender is not None and link_breakers.get(self._link).state is BreakerState.HALF_OPEN
+            )
+            while sender is not None and not self._must_end():
+                self._portion = self._next_portion()
+                if not self._portion:
+                    if is_probe:
+                        # Nobody else may send until the answer to the probe is recorded.
+                        deliveries.note_success(self._link)
+                    return False
+                self._send(sender)
+        except throttling.Halted:
+            return not stopping.is_stopping()
+        except cluster_transport.PeerError as error:
+            self._back_off(error)
+            return False
+        return sender is not None
+
+    def _next_portion(self) -> Retries:
+        """Return the next events of the stream that the destination still gets."""
+        is_large = self._stream.startswith(bandwidth_shares.LARGE)
+        events_max = 1 if is_large else min(PORTION_EVENTS_MAX, self._route.events_max)
+        while True:
+            rows = Delivery.objects.filter(
+                state=DeliveryState.RETRY,
+                lane=self._lane,
+                stream=self._stream,
+                next_attempt_at__lte=clock.utcnow(),
+            ).order_by("next_attempt_at", "pk")[:events_max]
+            by_event = {row.event_id: row for row in rows}
+            if not by_event:
+                return []
+            selected = [
+                (by_event[entry.row_id], self._route.select(entry))
+                for entry in event_log.read_rows(list(by_event))
+            ]
+            needed = [(row, one) for row, one in selected if one and self._is_still_needed(one)]
+            _delete_rows({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
+            if needed:
+                return self._first_request(needed)
+
+    def _first_request(self, needed: Retries) -> Retries:
+        """Return the first of these events that fit into one request and belong to one rule."""
+        first = needed[0][1].rule
+        same = [(row, parcel) for row, parcel in needed if parcel.rule == first]
+        count = batch_results.plan_transfer(
+            [parcel.event.body_size_bytes for _, parcel in same],
+            inline_max_bytes=bandwidth_shares.MEDIUM_BYTES_MAX,
+            total_max_bytes=throttling.batch_bytes(self._lane, first, PORTION_BYTES_MAX),
+        )
+        return same[:count]
+
+    def _is_still_needed(self, parcel: Parcel) -> bool:
+        """Return False for an object that was replaced or deleted before its turn came.
+
+        Its body may be gone, and the destination may have forgotten the delete already. A member
+        gets the event anyway, because it waits for every change of this node.
+        """
+        event = parcel.event
+        if event.kind != EventKind.PUT_OBJECT or parcel.rule is None or parcel.is_leaving:
+            return True
+        return ObjectVersion.objects.filter(actor=event.actor, seq=event.seq).exists()
+
+    def _send(self, sender: Sender) -> None:
+        lane, parcels = self._lane, [parcel for _, parcel in self._portion]
+        is_small = self._stream.startswith(bandwidth_shares.SMALL)
+        flow = throttling.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
+        started = clock.monotonic()
+        request_ids.begin_batch()
+        flow.pay()
+        _, results = flow.send(lambda: sender.send(parcels))
+        acked, _ = deliveries.record(lane, parcels, results, self._portion, started)
+        _delete_rows({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
+        Lane.objects.filter(pk=lane.pk).update(
+            events_delivered=F("events_delivered") + len(acked),
+            last_success_at=clock.utcnow(),
+            **lane_counters.unsaved(lane),
+        )
+        deliveries.note_success(self._link)
+
+    def _back_off(self, error: cluster_transport.PeerError) -> None:
+        """Try the failed events again later; the destination keeps what it has of a body."""
+        asked_seconds = deliveries.note_failure(self._link, error)
+        wait_seconds = asked_seconds or batch_results.lane_back_off(1, random.Random())
+        now = clock.utcnow()
+        rows = Delivery.objects.filter(pk__in=[row.pk for row, _ in self._portion])
+        outcome = link_breakers.outcome_of(error)
+        rows.update(
+            next_attempt_at=now + timedelta(seconds=wait_seconds),
+            cause="" if outcome is None else outcome.value,
+            reason=error.message,
+        )
+        Lane.objects.filter(pk=self._lane.pk).update(last_error=error.message, last_error_at=now)
+        logger.info(
+            "stream %s to %s waits: %s", self._stream, self._lane.destination, error.message
+        )
+
+
+def _delete_rows(ids: Collection[int]) -> None:
+    if ids:
+        Delivery.objects.filter(pk__in=ids).delete()

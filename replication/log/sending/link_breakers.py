@@ -1,0 +1,407 @@
+"""Circuit breakers of the links to other nodes and regions.
+
+All processes of a node share them as rows, which are written only when a breaker changes its state.
+"""
+
+import logging
+import random
+import threading
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from functools import partial
+from operator import itemgetter
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster import transport as cluster_transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import recent_failures
+from cluster.rpc.membership_endpoints import PING
+from cluster.rpc.peer_threads import threads
+from replication.log.core import circuit_breaker as core
+from replication.log.core.circuit_breaker import (
+    Breaker,
+    BreakerLimits,
+    BreakerState,
+    Outcome,
+    Permission,
+)
+from replication.log.errors import DestinationRefused
+from replication.log.member_endpoints import EVENTS
+from replication.log.sending import event_transport, lanes
+from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
+from rs3gw.common import clock, process_state
+from rs3gw.common.prepared_query import prepared
+
+logger = logging.getLogger(__name__)
+CACHE_SECONDS = 0.5
+STEADY_SECONDS = 1.0
+SKIP_SECONDS = 1.0
+CHANGE_ATTEMPTS = 5
+Change = Callable[[Breaker], Breaker]
+
+
+@dataclass(frozen=True, slots=True)
+class LinkKey:
+    """Names a breaker: a destination and the kind of traffic."""
+
+    kind: str
+    destination: str
+    traffic: str
+
+
+def key_of(row: PeerLink) -> LinkKey:
+    return LinkKey(row.kind, row.destination, row.traffic)
+
+
+def breaker_of(row: PeerLink) -> Breaker:
+    """Return the breaker of a row; a probe that a wrong clock has set too far ahead is due."""
+    probe_at = _seconds(row.probe_at)
+    longest = settings.RS3GW_BREAKER_OPEN_MAX_SECONDS + BreakerLimits().probe_seconds
+    if probe_at > clock.now() + longest:
+        probe_at = 0.0
+    return Breaker(
+        state=BreakerState(row.state),
+        since=_seconds(row.since),
+        openings=row.openings,
+        probe_at=probe_at,
+        probed_at=min(_seconds(row.probed_at), clock.now()),
+        cause=Outcome(row.cause) if row.cause else Outcome.OK,
+        reason=row.reason,
+        force=BreakerState(row.force) if row.force else None,
+        force_until=_seconds(row.force_until),
+    )
+
+
+def _columns_of(breaker: Breaker) -> dict[str, object]:
+    return {
+        "state": breaker.state.value,
+        "since": _moment(breaker.since),
+        "openings": breaker.openings,
+        "probe_at": _moment(breaker.probe_at),
+        "probed_at": _moment(breaker.probed_at),
+        "cause": "" if breaker.cause is Outcome.OK else breaker.cause.value,
+        "reason": breaker.reason,
+        "force": breaker.force.value if breaker.force else "",
+        "force_until": _moment(breaker.force_until),
+    }
+
+
+def _seconds(moment: datetime | None) -> float:
+    return moment.timestamp() if moment else 0.0
+
+
+def _moment(seconds: float) -> datetime | None:
+    return clock.from_ms(int(seconds * 1000)) if seconds else None
+
+
+class NotTried(cluster_transport.PeerUnreachable):
+    """No request was sent, so this says nothing about the destination."""
+
+
+def of_lane(lane: Lane) -> LinkKey:
+    return LinkKey(str(lane.destination_kind), lane.destination, LinkTraffic.DATA.value)
+
+
+def of_member(node_id: str, traffic: LinkTraffic = LinkTraffic.CONTROL) -> LinkKey:
+    return LinkKey(DestinationKind.MEMBER.value, node_id, traffic.value)
+
+
+def of_region(name: str) -> LinkKey:
+    return LinkKey(DestinationKind.REGION.value, name, LinkTraffic.DATA.value)
+
+
+def limits() -> BreakerLimits:
+    return BreakerLimits(
+        failures_in_row=settings.RS3GW_BREAKER_FAILURES,
+        open_seconds=settings.RS3GW_BREAKER_OPEN_SECONDS,
+        open_seconds_max=settings.RS3GW_BREAKER_OPEN_MAX_SECONDS,
+    )
+
+
+_all_links = prepared(PeerLink.objects.all())
+
+
+class _Breakers:
+    """The breakers as this process knows them, with the results that it has counted itself."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._read_at = -CACHE_SECONDS
+        self._rows: dict[LinkKey, Breaker] = {}
+        self._counted: dict[LinkKey, Breaker] = {}
+        self._steady_until: dict[LinkKey, float] = {}
+
+    def is_steady(self, key: LinkKey) -> bool:
+        """Return whether one more success changes nothing: the last one has just been noted."""
+        return clock.monotonic() < self._steady_until.get(key, 0.0)
+
+    def get(self, key: LinkKey) -> Breaker:
+        """Return a breaker; its row may have been read half a second ago."""
+        with self._lock:
+            is_old = clock.monotonic() - self._read_at >= CACHE_SECONDS
+            if is_old:
+                # Other threads use the old rows instead of reading them too.
+                self._read_at = clock.monotonic()
+        if is_old:
+            rows = {key_of(row): breaker_of(row) for row in _all_links()}
+            with self._lock:
+                self._rows = rows
+        with self._lock:
+            return self.with_counts(key, self._rows.get(key, Breaker()))
+
+    def put(self, key: LinkKey, breaker: Breaker) -> None:
+        has_failed = any(map(itemgetter(1), breaker.recent))
+        is_steady = breaker.state is BreakerState.CLOSED and not has_failed
+        with self._lock:
+            self._rows[key] = breaker
+            self._counted[key] = breaker
+            self._steady_until[key] = clock.monotonic() + STEADY_SECONDS if is_steady else 0.0
+
+    def with_counts(self, key: LinkKey, breaker: Breaker) -> Breaker:
+        """Return a breaker from its row together with the results that this process has counted."""
+        with self._lock:
+            counted = self._counted.get(key)
+        if counted is None or counted.state is not breaker.state:
+            return breaker
+        return replace(breaker, failures=counted.failures, recent=counted.recent)
+
+    def forget(self) -> None:
+        """Drop the cached rows; call it after rows were created or deleted."""
+        with self._lock:
+            self._read_at = -CACHE_SECONDS
+            self._rows, self._counted, self._steady_until = {}, {}, {}
+
+
+_breakers = _Breakers()
+_probing: set[LinkKey] = set()
+forget = process_state.on_reset(_breakers.forget)
+get = _breakers.get
+
+
+def permission(key: LinkKey) -> Permission:
+    """Return what may be sent; with PROBE only the caller may probe, and must `record` it."""
+    now = clock.now()
+    allowed = get(key).permission(now)
+    if allowed is not Permission.PROBE:
+        return allowed
+    return Permission.PROBE if _claim_probe(key, now) else Permission.WAIT
+
+
+def _claim_probe(key: LinkKey, now: float) -> bool:
+    claimed = False
+
+    def claim(breaker: Breaker) -> Breaker:
+        nonlocal claimed
+        claimed = breaker.permission(now) is Permission.PROBE
+        return core.begin_probe(breaker, now=now, limits=limits()) if claimed else breaker
+
+    return _change(key, claim) and claimed
+
+
+def next_try_at(key: LinkKey) -> datetime:
+    return clock.from_ms(int(get(key).next_try_at(clock.now()) * 1000))
+
+
+def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
+    """Note the result of a request; return whether the destination has come back.
+
+    `outcome` is None if no request was sent.
+    """
+    if outcome is None or (outcome is Outcome.OK and _breakers.is_steady(key)):
+        return False
+
+    def change(breaker: Breaker) -> Breaker:
+        return core.record(
+            breaker, outcome, now=clock.now(), rng=random.Random(), limits=limits(), reason=reason
+        )
+
+    before = get(key)
+    after = change(before)
+    if core.is_same_row(before, after):
+        _breakers.put(key, after)
+        return False
+    if not _change(key, change):
+        return False
+    is_closed = get(key).state is BreakerState.CLOSED
+    logger.log(
+        logging.INFO if is_closed else logging.WARNING,
+        "the link to %s (%s) is %s: %s",
+        key.destination,
+        key.traffic,
+        get(key).state.value,
+        reason or "it answers",
+    )
+    return is_closed and before.state is not BreakerState.CLOSED
+
+
+def outcome_of(error: Exception) -> Outcome | None:
+    """Return what an error says about the destination; None if it says nothing."""
+    if isinstance(error, NotTried):
+        return None
+    if isinstance(error, DestinationRefused):
+        return error.outcome
+    if isinstance(error, cluster_transport.PeerRefused):
+        return core.outcome_of_status(error.status)
+    if isinstance(error, cluster_transport.PeerUnreachable):
+        return Outcome.UNREACHABLE
+    return Outcome.FAILED
+
+
+def is_avoided(node_id: str) -> bool:
+    """Return whether writers must not wait for a member; start a probe if one is due."""
+    key = of_member(node_id)
+    allowed = get(key).permission(clock.now())
+    if allowed is Permission.PROBE:
+        start_probe(key)
+    return allowed is not Permission.SEND
+
+
+def is_skipped(node_id: str) -> bool:
+    """Return whether clients must not wait for a member: it is failing, or its breaker is open.
+
+    A timeout counts only if it was as long as that of a batch: a slow member is still asked.
+    """
+    is_failing = recent_failures.is_failing(
+        node_id, within_seconds=SKIP_SECONDS, timeout_seconds=EVENTS.timeout_seconds
+    )
+    return is_failing or is_avoided(node_id)
+
+
+def not_skipped(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+    return [node for node in nodes if not is_skipped(node.node_id)]
+
+
+def member_failed(node_id: str) -> None:
+    """Open the links to a member that the failure detector reports as failed."""
+    reason = f"{node_id} has failed: its heartbeats have stopped."
+
+    def change(breaker: Breaker) -> Breaker:
+        if breaker.state is not BreakerState.CLOSED:
+            return breaker
+        return core.opened(
+            breaker,
+            Outcome.UNREACHABLE,
+            now=clock.now(),
+            rng=random.Random(),
+            limits=limits(),
+            reason=reason,
+        )
+
+    for traffic in LinkTraffic:
+        _change(of_member(node_id, traffic), change)
+
+
+def on_member_message(node_id: str) -> None:
+    """Probe an unreachable member soon, because a message from it has arrived."""
+    _probe_member_early(node_id, core.after_message)
+
+
+def member_returned(node_id: str) -> None:
+    """Probe a member soon, because it is active again."""
+    recent_failures.record_answer(node_id)
+    _probe_member_early(node_id, core.with_early_probe)
+
+
+def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> None:
+    for traffic in LinkTraffic:
+        key = of_member(node_id, traffic)
+        if _probe_early(key, reschedule) and traffic is LinkTraffic.CONTROL:
+            start_probe(key)
+
+
+def on_region_message(name: str) -> None:
+    """Probe an unreachable region soon, because a message from it has arrived."""
+    _probe_early(of_region(name), core.after_message)
+
+
+def probe_soon(key: LinkKey) -> None:
+    """Probe a destination as soon as possible, because its settings have changed."""
+    _probe_early(key, core.with_early_probe)
+
+
+def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
+    before = get(key)
+    if before.state is not BreakerState.OPEN:
+        return False
+
+    def change(breaker: Breaker) -> Breaker:
+        return reschedule(breaker, now=clock.now(), limits=limits())
+
+    # Lanes are also woken for a probe that is due anyway.
+    is_same = core.is_same_row(before, change(before))
+    if is_same and before.permission(clock.now()) is not Permission.PROBE:
+        return False
+    _change(key, change)
+    lanes.wake_lanes(key.destination, kind=key.kind)
+    return True
+
+
+def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str) -> None:
+    """Force a link open or closed until a time; None ends that."""
+    _change(key, lambda breaker: core.forced(breaker, state, until=until), force_by=author)
+    lanes.wake_lanes(key.destination, kind=key.kind)
+
+
+def ensure_rows() -> None:
+    """Create the rows of links that have lanes, and delete those of links that have none."""
+    wanted = set()
+    for lane in lanes.all_lanes():
+        wanted.add(of_lane(lane))
+        if lane.destination_kind == DestinationKind.MEMBER:
+            wanted.add(of_member(lane.destination))
+    rows = {key_of(row): row for row in _all_links()}
+    for key in wanted - set(rows):
+        PeerLink.objects.get_or_create(**asdict(key))
+    gone = [row.pk for key, row in rows.items() if key not in wanted]
+    if gone:
+        PeerLink.objects.filter(pk__in=gone).delete()
+
+
+def start_probe(key: LinkKey) -> None:
+    """Probe a member in the background, once at a time."""
+    if key in _probing:
+        return
+    _probing.add(key)
+    if not threads.submit((key.destination, PING.method, PING.path), partial(_probe, key)):
+        _probing.discard(key)
+
+
+def _probe(key: LinkKey) -> None:
+    try:
+        if permission(key) is Permission.PROBE:
+            record(key, *_ping(key.destination))
+    except Exception:
+        logger.exception("a probe of %s failed", key.destination)
+    finally:
+        _probing.discard(key)
+
+
+def _ping(node_id: str) -> tuple[Outcome | None, str]:
+    """Ask a member for an answer; return the outcome and the error message."""
+    node = cluster_selectors.member(node_id)
+    if node is None:
+        return Outcome.UNTRUSTED, f"{node_id} is no longer a member."
+    try:
+        event_transport.PeerSender(cluster_transport.client(node)).ping()
+    except cluster_transport.PeerError as error:
+        return outcome_of(error), error.message
+    return Outcome.OK, ""
+
+
+def _change(key: LinkKey, change: Change, **fields: object) -> bool:
+    """Change a breaker in its row; return False if the change makes no difference."""
+    for _ in range(CHANGE_ATTEMPTS):
+        row, _ = PeerLink.objects.get_or_create(**asdict(key))
+        before = _breakers.with_counts(key, breaker_of(row))
+        after = change(before)
+        if core.is_same_row(before, after):
+            _breakers.put(key, after)
+            return False
+        changed = PeerLink.objects.filter(pk=row.pk, revision=row.revision)
+        if changed.update(**_columns_of(after), **fields, revision=row.revision + 1):
+            _breakers.put(key, after)
+            return True
+    return False

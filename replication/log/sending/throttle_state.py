@@ -1,0 +1,121 @@
+"""Where the processes of a node share the state of the bandwidth limits."""
+
+import contextlib
+import json
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, Protocol
+
+import redis
+from django.conf import settings
+
+from replication.log.core.bandwidth_shares import Account, Level, Levels, Tickets, Traffic
+from rs3gw.common import clock, identity, shared_state, trust
+from rs3gw.common.environment.broker_url import PIPES
+
+KEEP_SECONDS = 3600
+ANSWER_SECONDS_MAX = 0.5
+CONFLICTS_MAX = 20
+SOCKET_SCHEME = "redis+socket://"
+ERRORS = (redis.RedisError, OSError, ValueError)
+Change = Callable[[Levels], tuple[Levels, Tickets]]
+
+
+class Store(Protocol):
+    """Both methods raise one of `ERRORS` if the store cannot be used."""
+
+    def read(self, names: Sequence[str]) -> Levels: ...
+
+    def change(self, names: Sequence[str], change: Change) -> Tickets:
+        """Change the state of limits in one transaction."""
+
+
+def store_for(broker_url: str) -> Store | None:
+    """Return the store that goes with a broker, None if it has none."""
+    if broker_url == PIPES:
+        return FileStore(settings.RS3GW_DATA_DIR / "run" / "limits.json")
+    if broker_url.startswith(SOCKET_SCHEME):
+        path = broker_url.removeprefix(SOCKET_SCHEME).partition("?")[0]
+        return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=ANSWER_SECONDS_MAX))
+    if not broker_url.startswith("redis"):
+        return None
+    first = trust.redis_url(broker_url.partition(";redis")[0])
+    return RedisStore(
+        redis.Redis.from_url(
+            first, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
+        )
+    )
+
+
+class RedisStore:
+    def __init__(self, client: Any) -> None:
+        self._client = client
+
+    def read(self, names: Sequence[str]) -> Levels:
+        return self._read(self._client, names)
+
+    def change(self, names: Sequence[str], change: Change) -> Tickets:
+        with self._client.pipeline() as pipe:
+            for _ in range(CONFLICTS_MAX):
+                try:
+                    pipe.watch(*map(self._key, names))
+                    levels, tickets = change(self._read(pipe, names))
+                    pipe.multi()
+                    for name in names:
+                        pipe.set(self._key(name), _encode(levels[name]), ex=KEEP_SECONDS)
+                    pipe.execute()
+                except redis.WatchError:
+                    continue
+                return tickets
+        raise redis.RedisError("too many processes change the same limit at once")
+
+    def _read(self, client: Any, names: Sequence[str]) -> Levels:
+        texts = client.mget([self._key(name) for name in names])
+        return {name: _decode(text) for name, text in zip(names, texts, strict=True) if text}
+
+    def _key(self, name: str) -> str:
+        return f"rs3gw:{identity.load().node_id}:limit:{name}"
+
+
+class FileStore:
+    """A small file under a lock. It is never synced: if it is lost, counting starts again."""
+
+    def __init__(self, path: Path) -> None:
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        self._path = path
+
+    def read(self, names: Sequence[str]) -> Levels:
+        with shared_state.locked(self._path):
+            return self._read()
+
+    def change(self, names: Sequence[str], change: Change) -> Tickets:
+        with shared_state.locked(self._path), self._path.open("r+") as file:
+            levels, tickets = change(self._read())
+            # Overwritten in place: ext4 flushes a file that is emptied and written again.
+            file.write(json.dumps({name: _encode(level) for name, level in levels.items()}))
+            file.truncate()
+            return tickets
+
+    def _read(self) -> Levels:
+        levels = {}
+        # The file is empty at first, and may be cut off after a crash.
+        with contextlib.suppress(ValueError):
+            texts = json.loads(self._path.read_bytes())
+            levels = {name: _decode(text) for name, text in texts.items()}
+        # The monotonic clock starts again with the machine, so older times can lie in the future.
+        now = clock.monotonic()
+        return {n: kept for n, kept in levels.items() if 0 <= now - kept.updated_at < KEEP_SECONDS}
+
+
+def _encode(level: Level) -> str:
+    accounts = {str(t): [account.paid, account.owed] for t, account in level.accounts.items()}
+    return json.dumps([level.saved_bytes, level.updated_at, accounts])
+
+
+def _decode(text: str | bytes) -> Level:
+    saved_bytes, updated_at, accounts = json.loads(text)
+    return Level(
+        saved_bytes=saved_bytes,
+        updated_at=updated_at,
+        accounts={Traffic(name): Account(*numbers) for name, numbers in accounts.items()},
+    )

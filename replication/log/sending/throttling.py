@@ -1,0 +1,383 @@
+"""Keeps what is sent to other regions within the bandwidth limits.
+
+A thread that sends begins a `Flow`. Senders pass their bodies through `paced`, which waits as the
+limits of that flow ask. Without a flow nothing waits.
+
+All processes of a node share the state of the limits: in Redis, or in a file if the node has no
+Redis. If that fails, each process counts for itself, so replication goes on.
+"""
+
+import logging
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import TypeVar
+
+from django.conf import settings
+
+from replication.core.rules import PriorityClass, Rule
+from replication.core.schedule import BadLimit, Limit, parse_schedule
+from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.core import bandwidth_shares
+from replication.log.core.bandwidth_shares import Bound, Level, Levels, Tickets, Traffic
+from replication.log.senders import Parcel
+from replication.log.sending import throttle_state
+from replication.log.sending.throttle_state import Store
+from replication.log.status import lane_counters
+from replication.models import (
+    BandwidthLimit,
+    BucketReplicationConfig,
+    DestinationKind,
+    Lane,
+    LaneState,
+    LimitScope,
+)
+from rs3gw.common import clock, process_state, stopping
+from rs3gw.common.cache import Expiring
+from rs3gw.common.prepared_query import prepared
+
+REFRESH_SECONDS = 1.0
+logger = logging.getLogger(__name__)
+STORE_RETRY_SECONDS = 5.0
+T = TypeVar("T")
+# A piece of a body is what the lowest limit allows in this time, within these sizes.
+PIECE_SECONDS = 0.1
+PIECE_BYTES_MIN = 256
+PIECE_BYTES_MAX = 1024 * 1024
+BATCH_BYTES_MIN = 16 * 1024
+# A body that needs more time than this is left to a stream.
+WITH_LANE_SECONDS = 1.0
+# Approximate size of an event without its body, used to divide a batch between rules.
+EVENT_BYTES = 500
+WAIT_SECONDS_MAX = 0.25
+# After this time the receiver would give up. It keeps what it has, and the rest is sent later.
+PAUSE_SECONDS_MAX = 20.0
+
+
+def _read_limits() -> dict[tuple[str, str], Limit]:
+    return {
+        (row.scope, row.name): row.to_limit()
+        for row in _limit_rows()
+        if not is_limit_of_former_owner(row)
+    }
+
+
+_limit_rows = prepared(BandwidthLimit.objects.all())
+cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
+forget_limits = cached_limits.forget
+
+
+def _limit_set_in(rule: Rule) -> Limit:
+    """Return the limit that is set in a rule, unless an operator has lifted it."""
+    lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
+    try:
+        schedule = parse_schedule(rule.schedule)
+    except BadLimit:
+        # A newer version wrote this schedule; use the plain limit.
+        schedule = ()
+    return Limit(
+        bytes_per_second=rule.bandwidth_bytes_per_second,
+        schedule=schedule,
+        lifted_until=lifted.lifted_until,
+    )
+
+
+def region_limits(region: str) -> tuple[Bound, ...]:
+    """Return the limits for all traffic to a region: the node's and the region's."""
+    names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
+    limits = cached_limits.get()
+    if not limits:
+        return ()
+    return _bounds({"/".join(name): limits.get(name, Limit()) for name in names})
+
+
+def tightest_limit(region: str) -> Bound | None:
+    """Return the lowest limit of a region, None if there is none; its name is `scope/name`."""
+    return min(region_limits(region), key=lambda bound: bound.bytes_per_second, default=None)
+
+
+def tightest_rule_limit(region: str) -> Bound | None:
+    """Return the limit of the only rule that leads to a region, None if there are several."""
+    enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    rules = list(enabled.select_related("region")[:2])
+    bounds = rule_limits(rules[0].to_rule()) if len(rules) == 1 else ()
+    return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)
+
+
+def rule_limits(rule: Rule | None) -> tuple[Bound, ...]:
+    """Return the limits of a rule and of its bucket."""
+    if rule is None:
+        return ()
+    limits, scope = cached_limits.get(), LimitScope.BUCKET.value
+    if not (limits or rule.bandwidth_bytes_per_second or rule.schedule):
+        return ()
+    of_bucket = limits.get((scope, rule.bucket), Limit())
+    return _bounds({f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": _limit_set_in(rule)})
+
+
+def _bounds(limits: dict[str, Limit]) -> tuple[Bound, ...]:
+    now = clock.now()
+    allowed = {name: limit.rate_at(now) for name, limit in limits.items()}
+    return tuple(Bound(name, float(rate)) for name, rate in allowed.items() if rate)
+
+
+class Meter:
+    """Counts bytes against limits, and says how long to wait for them."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._levels: dict[str, Level] = {}
+        self._store: Store | None = None
+        self._retry_at = 0.0
+
+    def take(self, bounds: Sequence[Bound], traffic: Traffic, size_bytes: int) -> Tickets:
+        """Count bytes against limits; they may be sent once `wait_seconds` is 0."""
+        if not bounds:
+            return {}
+
+        def change(levels: Levels) -> tuple[Levels, Tickets]:
+            return bandwidth_shares.take(levels, bounds, traffic, size_bytes, now=clock.monotonic())
+
+        names = [bound.name for bound in bounds]
+        with self._lock:
+            shared = self._in_store(lambda store: store.change(names, change))
+            if shared is not None:
+                return shared
+            levels, tickets = change(self._levels)
+            self._levels = dict(levels)
+            return tickets
+
+    def wait_seconds(self, bounds: Sequence[Bound], traffic: Traffic, tickets: Tickets) -> float:
+        """Return how long to wait before asking again; 0.0 if the counted bytes may be sent."""
+        if not bounds or not tickets:
+            return 0.0
+        with self._lock:
+            levels = self._in_store(lambda store: store.read([b.name for b in bounds]))
+            if levels is None:
+                levels = self._levels
+        return bandwidth_shares.wait_seconds(
+            levels, bounds, traffic, tickets, now=clock.monotonic()
+        )
+
+    def debt_seconds(self, bounds: Sequence[Bound], traffic: Traffic) -> float:
+        """Return how long to wait until the bytes counted so far are within the limits."""
+        return self.wait_seconds(bounds, traffic, self.take(bounds, traffic, 0)) if bounds else 0.0
+
+    def clear(self) -> None:
+        with self._lock:
+            self._levels, self._store, self._retry_at = {}, None, 0.0
+
+    def _in_store(self, work: Callable[[Store], T]) -> T | None:
+        """Return the result of `work`, None if the shared state cannot be used."""
+        now = clock.monotonic()
+        if now < self._retry_at:
+            return None
+        try:
+            self._store = self._store or throttle_state.store_for(settings.CELERY_BROKER_URL)
+            if self._store is not None:
+                return work(self._store)
+        except throttle_state.ERRORS as error:
+            logger.warning(
+                "the shared bandwidth count is unavailable; this process counts locally: %s", error
+            )
+        self._retry_at = now + STORE_RETRY_SECONDS
+        return None
+
+
+meter = process_state.resettable(Meter())
+
+
+class Halted(Exception):
+    """A transfer stops between two pieces, and goes on later."""
+
+
+class Flow:
+    """The traffic of a lane for one rule; several threads may send it.
+
+    Args:
+        rule: The rule; None for traffic to a member and for a batch of several rules.
+        must_end: Called between two pieces of a body; True ends the transfer.
+        is_small: Count it as small changes instead of with the priority of the rule.
+
+    Attributes:
+        meanwhile: Called while the thread waits for an answer, maybe more than once.
+    """
+
+    def __init__(
+        self, lane: Lane, rule: Rule | None, must_end: Callable[[], bool], *, is_small: bool = False
+    ) -> None:
+        self.lane = lane
+        self.must_end = must_end
+        self.meanwhile: Callable[[], None] | None = None
+        self._rule = rule
+        urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
+        self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
+        self._paced_bytes = 0
+        self._counting = threading.Lock()
+
+    def paced(self, chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterator[bytes]:
+        must_end = stopping.is_stopping if is_whole else self.must_end
+        for chunk in chunks:
+            start = 0
+            while start < len(chunk):
+                bounds = bounds_of(self.lane, self._rule)
+                piece = chunk[start : start + _piece_bytes(bounds)]
+                waited_seconds = self._wait(bounds, len(piece), must_end)
+                yield piece
+                with self._counting:
+                    self._paced_bytes += len(piece)
+                lane_counters.sent(self.lane.pk, len(piece), waited_seconds)
+                start += len(piece)
+                self._checkpoint()
+
+    def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
+        """Run a function that sends for this flow and returns its bytes and its results."""
+        with begin(self):
+            sent_bytes, results = send()
+        # `paced` has counted its bytes already.
+        with self._counting:
+            rest_bytes = max(0, sent_bytes - self._paced_bytes)
+            self._paced_bytes = 0
+        lane_counters.sent(self.lane.pk, rest_bytes)
+        if bounds := bounds_of(self.lane, self._rule):
+            meter.take(bounds, self._traffic, rest_bytes)
+        return sent_bytes, results
+
+    def debt_seconds(self) -> float:
+        """Return how long to wait until the bytes sent so far are within the limits."""
+        return meter.debt_seconds(bounds_of(self.lane, self._rule), self._traffic)
+
+    def pay(self) -> None:
+        """Wait until the bytes sent so far are within the limits, or raise `Halted`."""
+        began = clock.monotonic()
+        while seconds := self.debt_seconds():
+            if self.must_end():
+                raise Halted
+            clock.sleep(min(seconds, WAIT_SECONDS_MAX))
+        lane_counters.sent(self.lane.pk, 0, clock.monotonic() - began)
+
+    def _wait(
+        self, bounds: Sequence[Bound], size_bytes: int, must_end: Callable[[], bool]
+    ) -> float:
+        """Wait until so many bytes may be sent; return the seconds waited."""
+        if must_end():
+            raise Halted
+        tickets = meter.take(bounds, self._traffic, size_bytes)
+        if not tickets:
+            return 0.0
+        began = clock.monotonic()
+        while seconds := meter.wait_seconds(bounds, self._traffic, tickets):
+            clock.sleep(min(seconds, WAIT_SECONDS_MAX))
+            if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
+                raise Halted
+            # An operator may have lifted a limit.
+            bounds = bounds_of(self.lane, self._rule)
+        return clock.monotonic() - began
+
+    def _checkpoint(self) -> None:
+        """Once a second, save the progress and stop if an operator has paused the transfer."""
+        if lane_counters.is_due(self.lane.pk):
+            # A large body may take hours, but the destination is answering.
+            Lane.objects.filter(pk=self.lane.pk).update(
+                last_success_at=clock.utcnow(), **lane_counters.unsaved(self.lane)
+            )
+            if self._is_stopped():
+                raise Halted
+
+    def _is_stopped(self) -> bool:
+        """Return whether the lane or the rule is paused; the flows of jobs override this."""
+        return is_stopped(self.lane.pk, self._rule.name if self._rule else "")
+
+
+_current: ContextVar[Flow | None] = ContextVar("flow", default=None)
+
+
+@contextmanager
+def begin(flow: Flow) -> Iterator[Flow]:
+    """Let this thread send for a flow."""
+    token = _current.set(flow)
+    try:
+        yield flow
+    finally:
+        _current.reset(token)
+
+
+def is_resumable() -> bool:
+    """Return whether the current transfer may be interrupted and resumed."""
+    return _current.get() is not None
+
+
+def meanwhile() -> Callable[[], None] | None:
+    """Return the work for this thread while it waits for an answer, None if there is none."""
+    flow = _current.get()
+    return None if flow is None else flow.meanwhile
+
+
+def saved(size_bytes: int) -> None:
+    """Count the bytes that compression saves."""
+    flow = _current.get()
+    if flow is not None:
+        lane_counters.saved(flow.lane.pk, size_bytes)
+
+
+def paced(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:
+    """Yield chunks as fast as the limits of this thread's flow allow.
+
+    Halted is raised while they are read if the transfer must be interrupted.
+
+    Args:
+        is_whole: The transfer cannot be resumed, so only a stopping worker or an operator who
+            pauses it interrupts it.
+    """
+    flow = _current.get()
+    return chunks if flow is None else flow.paced(chunks, is_whole=is_whole)
+
+
+def is_stopped(lane_id: int, rule_name: str) -> bool:
+    """Return whether an operator has paused a lane or a rule."""
+    is_running = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).exists()
+    rule = BucketReplicationConfig.objects.filter(name=rule_name, is_paused=True)
+    return not is_running or (bool(rule_name) and rule.exists())
+
+
+def bounds_of(lane: Lane, rule: Rule | None) -> tuple[Bound, ...]:
+    """Return the limits that hold now; traffic between members has none."""
+    if lane.destination_kind != DestinationKind.REGION:
+        return ()
+    return region_limits(lane.destination) + rule_limits(rule)
+
+
+def batch_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
+    """Return how many bytes to send in one request: what the limits allow in a second."""
+    lowest_rate = min(
+        (bound.bytes_per_second for bound in bounds_of(lane, rule)), default=bytes_max
+    )
+    return int(max(BATCH_BYTES_MIN, min(bytes_max, lowest_rate)))
+
+
+def with_lane_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
+    """Return up to which size a body is sent with its lane, because it delays nothing there."""
+    allowed = [int(bound.bytes_per_second * WITH_LANE_SECONDS) for bound in bounds_of(lane, rule)]
+    return min([bytes_max, *(max(BATCH_BYTES_MIN, size_bytes) for size_bytes in allowed)])
+
+
+def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
+    """Divide the bytes of a batch among its rules, and count them against their limits."""
+    sizes: dict[str, int] = {}
+    rules: dict[str, Rule] = {}
+    for parcel in parcels:
+        rule, size_bytes = parcel.rule, parcel.entry.event.body_size_bytes
+        if rule is not None:
+            rules[rule.name] = rule
+            sizes[rule.name] = sizes.get(rule.name, 0) + size_bytes + EVENT_BYTES
+    for name, size_bytes in sizes.items():
+        part_bytes = sent_bytes * size_bytes // sum(sizes.values())
+        meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
+
+
+def _piece_bytes(bounds: Sequence[Bound]) -> int:
+    if not bounds:
+        return PIECE_BYTES_MAX
+    lowest_rate = min(bound.bytes_per_second for bound in bounds)
+    return int(min(PIECE_BYTES_MAX, max(PIECE_BYTES_MIN, lowest_rate * PIECE_SECONDS)))

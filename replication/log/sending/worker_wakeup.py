@@ -1,0 +1,140 @@
+"""Wakes the workers when the log grows.
+
+After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
+its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
+lane with waiting events.
+
+Workers that already wait at a lane hold a named pipe open for reading. When a writer opens and
+closes it, the kernel wakes all of them. Nothing is written to it, so nobody can block.
+"""
+
+import contextlib
+import logging
+import os
+import select
+import threading
+from collections.abc import Callable
+from functools import cache
+from pathlib import Path
+
+from celery import current_app
+from django.conf import settings
+
+from replication.log.sending import lanes
+from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Queue
+from rs3gw.common.database import release_connections
+
+TASK_DRAIN_LANE = "replication.tasks.drain_lane"
+TASK_CARRY = "replication.tasks.carry"
+TASK_HEAL = "replication.tasks.heal"
+logger = logging.getLogger(__name__)
+PAUSE_SECONDS = 0.02
+FAILURE_PAUSE_SECONDS = 1.0
+EXPIRES_SECONDS = 5
+# A worker on another machine is not woken, and sees new events after this time.
+POLL_SECONDS = 0.1
+
+
+class Doorbell:
+    """Collects calls and sends at most one message per `PAUSE_SECONDS`."""
+
+    def __init__(self) -> None:
+        self._shards: set[int] = set()
+        self._for_members = False
+        self._rung = threading.Event()
+        self._lock = threading.Lock()
+        self._thread: threading.Thread | None = None
+        self._is_failing = False
+
+    def ring(self, shard: int, *, regions_only: bool = False) -> None:
+        """Announce that a shard of the log has new events; return at once.
+
+        Args:
+            regions_only: The members have the events already.
+        """
+        wake(shard)
+        with self._lock:
+            self._shards.add(shard)
+            self._for_members = self._for_members or not regions_only
+            if self._thread is None or not self._thread.is_alive():
+                self._thread = threading.Thread(target=self._loop, name="doorbell", daemon=True)
+                self._thread.start()
+        self._rung.set()
+
+    def _loop(self) -> None:
+        while True:
+            self._rung.wait()
+            self._rung.clear()
+            with self._lock:
+                shards, self._shards = self._shards, set()
+                for_members, self._for_members = self._for_members, False
+            if shards:
+                self._send(sorted(shards), for_members=for_members)
+            clock.sleep(FAILURE_PAUSE_SECONDS if self._is_failing else PAUSE_SECONDS)
+
+    def _send(self, shards: list[int], *, for_members: bool) -> None:
+        try:
+            for lane_id in lanes.waiting_lane_ids(shards, for_members=for_members):
+                current_app.send_task(
+                    TASK_DRAIN_LANE,
+                    kwargs={"lane_id": lane_id},
+                    queue=Queue.REPLICATE.value,
+                    expires=EXPIRES_SECONDS,
+                    ignore_result=True,
+                    retry=False,
+                )
+        except Exception as error:  # noqa: BLE001  (the broker may be down in many ways)
+            if not self._is_failing:
+                logger.warning(
+                    "the broker does not answer; the periodic sweep starts the lanes instead: %s",
+                    error,
+                )
+            self._is_failing = True
+        else:
+            self._is_failing = False
+        finally:
+            release_connections()
+
+
+doorbell = Doorbell()
+
+
+@cache
+def ringer(shard: int) -> Callable[[], None]:
+    """Return the same function for all writes to a shard, so that a commit rings once."""
+    return lambda: doorbell.ring(shard)
+
+
+def wake(shard: int) -> None:
+    """Wake the workers that wait for a shard; opening fails at once if there are none."""
+    with contextlib.suppress(OSError):
+        os.close(os.open(f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", os.O_WRONLY | os.O_NONBLOCK))
+
+
+def wait_until(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
+    """Wait until a shard of the log has grown; return False if the time runs out first."""
+    path, ends_at = f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", clock.monotonic() + seconds_max
+    while clock.monotonic() < ends_at:
+        # The pipe is opened before the log is checked, so no change falls in between.
+        pipe = _open(path)
+        try:
+            if has_grown():
+                return True
+            poller = select.poll()
+            if pipe is not None:
+                poller.register(pipe, select.POLLIN)
+            poller.poll(POLL_SECONDS * 1000)
+        finally:
+            if pipe is not None:
+                os.close(pipe)
+    return False
+
+
+def _open(path: str) -> int | None:
+    with contextlib.suppress(OSError):
+        if not Path(path).is_fifo():
+            Path(path).parent.mkdir(mode=0o700, exist_ok=True)
+            os.mkfifo(path, 0o600)
+        return os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+    return None

@@ -1,0 +1,1 @@
+"""The state of replication: backlog, lag, failures, and the progress of members."""

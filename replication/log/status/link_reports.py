@@ -1,0 +1,149 @@
+"""Reports of links: members send theirs by gossip, other regions are asked.
+
+A node knows only its own lanes. With the reports, every node can tell whether all changes of the
+region have arrived. They are rows, because the process that receives them is not always the one
+that shows them.
+"""
+
+import logging
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from itertools import groupby
+
+from django.conf import settings
+
+from replication.log.core.link_report_format import (
+    PROBLEM_CHARS_MAX,
+    LinkStatus,
+    ReportedLink,
+    links_from_json,
+)
+from replication.log.status import selectors
+from replication.log.status.selectors import LaneStatus
+from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
+from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.cache import Expiring
+
+logger = logging.getLogger(__name__)
+OWN_FRESH_SECONDS = 10.0
+EVENTS_READ_MAX = 10_000
+# A changed report is saved after this time, an unchanged one only to stay valid.
+CHANGED_SECONDS = 5.0
+SAME_SECONDS = 30.0
+FORGOTTEN_AFTER = timedelta(minutes=3)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LinkReport:
+    """The latest report of a node or region.
+
+    Attributes:
+        kind: `member` or `region`.
+        name: The node or region that reports.
+        nodes: Number of nodes of a region that are up, and of all its nodes; (0, 0) for a node.
+    """
+
+    kind: str
+    name: str
+    links: Sequence[ReportedLink]
+    nodes: tuple[int, int] = (0, 0)
+
+
+_written: dict[str, tuple[float, list[ReportedLink]]] = process_state.resettable(
+    shared_state.in_supervisor(__name__, {})
+)
+
+
+def _read_own() -> list[ReportedLink]:
+    """Return this node's links to regions, and its links to members that are late."""
+
+    def link_of(status: LaneStatus) -> tuple[str, str]:
+        return str(status.lane.destination_kind), status.lane.destination
+
+    statuses = selectors.lanes_overview(events_read_max=EVENTS_READ_MAX)
+    paused = set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
+    reports = []
+    for (kind, destination), lanes in groupby(sorted(statuses, key=link_of), link_of):
+        link = _reported_link(kind, destination, list(lanes))
+        is_late = link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
+        if kind == DestinationKind.REGION:
+            reports.append(replace(link, way=LinkStatus.PAUSED) if destination in paused else link)
+        elif link.way is not LinkStatus.GOES or is_late or link.parked:
+            reports.append(link)
+    return reports
+
+
+_own = Expiring(_read_own, OWN_FRESH_SECONDS)
+own_links = _own.get
+
+
+def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
+    states = {status.lane.state for status in lanes}
+    sums = selectors.summarise(lanes)
+    errors = [s.lane.last_error for s in lanes if s.lane.attempts and s.lane.last_error]
+    way = LinkStatus.FAILS if errors and sums.events_pending else LinkStatus.GOES
+    if states & {LaneState.HELD, LaneState.RESYNC}:
+        way = LinkStatus.HELD
+    if LaneState.PAUSED in states:
+        way = LinkStatus.PAUSED
+    return ReportedLink(
+        kind=kind,
+        destination=destination,
+        way=way,
+        waiting=sums.events_pending,
+        waiting_bytes=sums.bytes_pending,
+        lag_seconds=round(sums.lag.max_seconds, 1),
+        rate_bytes_per_second=round(sums.bandwidth_bytes_per_second),
+        parked=sums.events_parked,
+        problem=next(iter(errors), "")[:PROBLEM_CHARS_MAX],
+    )
+
+
+def for_gossip() -> list[list[object]]:
+    """Return this node's report for gossip."""
+    return [reported.to_json() for reported in own_links()]
+
+
+def save_from_gossip(node_id: str, section: object) -> None:
+    """Save the report that a member sent by gossip."""
+    try:
+        save(DestinationKind.MEMBER, node_id, links_from_json(section))
+    except ValueError as error:
+        logger.warning("the report of %s about its links cannot be read: %s", node_id, error)
+
+
+def save(
+    kind: str, name: str, reports: list[ReportedLink], nodes: tuple[int, int] = (0, 0)
+) -> None:
+    """Save a report, unless that was done a moment ago."""
+    sender = f"{kind}:{name}"
+    written_at, saved = _written.get(sender, (float("-inf"), []))
+    interval_seconds = SAME_SECONDS if reports == saved else CHANGED_SECONDS
+    # An empty report needs no row.
+    if clock.monotonic() - written_at < interval_seconds or not (reports or saved or any(nodes)):
+        return
+    _written.update({sender: (clock.monotonic(), reports)})
+    ToldLinks.objects.update_or_create(
+        kind=kind,
+        name=name,
+        defaults={
+            "links": [reported.to_json() for reported in reports],
+            "nodes_up": nodes[0],
+            "nodes": nodes[1],
+            "told_at": clock.utcnow(),
+        },
+    )
+
+
+def recent() -> list[LinkReport]:
+    rows = ToldLinks.objects.filter(told_at__gt=clock.utcnow() - FORGOTTEN_AFTER)
+    return [
+        LinkReport(
+            kind=row.kind,
+            name=row.name,
+            links=links_from_json(row.links),
+            nodes=(row.nodes_up, row.nodes),
+        )
+        for row in rows
+    ]

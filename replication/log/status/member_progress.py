@@ -1,0 +1,229 @@
+"""The progress of all members, and what follows from it.
+
+Members send their progress by gossip. It is saved in a row for each of their disks, because a new
+disk begins again. `of_region` combines it with this node's own; `core.applied_by_all`
+decides.
+"""
+
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from django.db.models import OuterRef, Subquery
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle, NodeInfo
+from replication.log.core.applied_by_all import (
+    CommonProgress,
+    MemberProgress,
+    common_progress,
+    ranges_of,
+)
+from replication.log.status import selectors
+from replication.models import (
+    AppliedActor,
+    Eviction,
+    MemberFrontier,
+    ReplicationEventRecord,
+    SkippedEvent,
+)
+from rs3gw.common import clock, database, identity, process_state
+from rs3gw.common.prepared_query import prepared
+from rs3gw.common.slots import Slot
+from rs3gw.storage.models import ClockShard
+
+SHARD_MASK = 0xFF
+STORE_INTERVAL_SECONDS = 2.0
+
+# Each statement reads a writer's number and its first event in the log at the same moment.
+_FIRST_IN_LOG = Subquery(
+    ReplicationEventRecord.objects.filter(actor=OuterRef("actor")).order_by("seq").values("seq")[:1]
+)
+_own_writers = prepared(ClockShard.objects.values_list("actor", "seq", _FIRST_IN_LOG))
+_remote_writers = prepared(
+    AppliedActor.objects.filter(is_remote=True).values_list("actor", "settled", _FIRST_IN_LOG)
+)
+_open_evictions = prepared(Eviction.objects.filter(ended_at__isnull=True))
+_IS_EVICTED = "SELECT 1 FROM replication_eviction WHERE node_id = %s AND ended_at IS NULL"
+
+# Returns why deletes must not be forgotten now, or "", such as a comparison that is running.
+why_tombstones_stay: Slot[[], str] = Slot()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RegionProgress:
+    """The progress of the region.
+
+    Attributes:
+        others: The progress of each other registered member that was not evicted.
+        blocked_because: Why no delete may be forgotten now; "" if they may.
+    """
+
+    common: CommonProgress
+    others: Mapping[str, MemberProgress | None]
+    blocked_because: str
+
+
+# When each member's progress was last saved, and what it was.
+_saved: dict[str, tuple[float, object]] = process_state.resettable({})
+_lock = threading.Lock()
+
+
+def own_progress() -> MemberProgress:
+    # The log is read last, so the result never claims that an event has left the log too early.
+    frontiers = selectors.frontiers()
+    settled = own_settled()
+    writers = frozenset(settled)
+    settled |= _below_first_in_log(_remote_writers())
+    return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
+
+
+def own_settled() -> dict[int, int]:
+    """Return the number up to which no event of this node's own writers is in its log."""
+    return _below_first_in_log(_own_writers())
+
+
+def _below_first_in_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
+    """Lower each writer's number to just below its first event that is still in the log."""
+    return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
+
+
+def of_region() -> RegionProgress:
+    """Return the progress of the region now."""
+    snapshot = cluster_selectors.read()
+    evicted = evicted_ids()
+    others = {
+        node.node_id: _progress_of(node)
+        for node in snapshot.registered
+        if not node.is_self and node.node_id not in evicted
+    }
+    common = common_progress(own_progress(), others)
+    return RegionProgress(
+        common=common, others=others, blocked_because=_blocked_because(common, snapshot)
+    )
+
+
+def _blocked_because(common: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
+    if not snapshot.own.is_member or is_rejoining():
+        return "this node is joining"
+    joining = [n.node_id for n in snapshot.members if not n.is_member and not n.is_self]
+    if joining:
+        return f"{', '.join(joining)} is joining"
+    if common.silent:
+        return f"{', '.join(common.silent)} has not reported its progress"
+    if common.ahead:
+        return f"changes of {', '.join(common.ahead)} are on their way"
+    return why_tombstones_stay()
+
+
+def _progress_of(node: NodeInfo) -> MemberProgress | None:
+    row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
+    if row is None:
+        return None
+    frontiers, settled = _numbers(row.frontiers), _numbers(row.settled)
+    writers = frozenset(a for a in frontiers if a & ~SHARD_MASK == node.actor)
+    return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
+
+
+def _numbers(value: object) -> dict[int, int]:
+    """Return a JSON object of whole numbers; raise `ValueError` for anything else."""
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    return {int(actor): int(seq) for actor, seq in value.items()}
+
+
+def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
+    """Save the progress that a member sent; return whether it was saved.
+
+    That is done only if something changed, and at most every `STORE_INTERVAL_SECONDS`.
+
+    Args:
+        section: The gossip message, with `actor`, `incarnation`, `frontiers` and `settled`.
+
+    Raises:
+        ValueError: The message has another form.
+    """
+    incarnation = int(str(section.get("incarnation", 0)))
+    if not node.is_member or not incarnation or section.get("actor") != node.actor:
+        return False
+    frontiers, settled = _numbers(section.get("frontiers")), _numbers(section.get("settled"))
+    report = (node.actor, incarnation, frontiers, settled)
+    with _lock:
+        saved_at, saved = _saved.get(node.node_id, (float("-inf"), None))
+        now = clock.monotonic()
+        if saved == report or now - saved_at < STORE_INTERVAL_SECONDS:
+            return False
+        _saved[node.node_id] = (now, report)
+    MemberFrontier.objects.update_or_create(
+        node_id=node.node_id,
+        actor=node.actor,
+        defaults={
+            "incarnation": incarnation,
+            "frontiers": frontiers,
+            "settled": settled,
+            "told_at": clock.utcnow(),
+        },
+    )
+    return True
+
+
+def last_reported(node_id: str, actor: int) -> dict[str, int]:
+    """Return the frontiers that a member with this disk reported last."""
+    row = MemberFrontier.objects.filter(node_id=node_id, actor=actor).first()
+    return {} if row is None else dict(row.frontiers)
+
+
+def forget_member(node_id: str) -> None:
+    with _lock:
+        _saved.pop(node_id, None)
+    MemberFrontier.objects.filter(node_id=node_id).delete()
+
+
+def forget_former_members() -> int:
+    """Delete the progress of nodes that are no registered members, or have another disk now."""
+    disks = {(node.node_id, node.actor) for node in cluster_selectors.registered()}
+    gone = [row for row in MemberFrontier.objects.all() if (row.node_id, row.actor) not in disks]
+    for row in gone:
+        forget_member(row.node_id)
+    return len(gone)
+
+
+def open_evictions() -> list[Eviction]:
+    """Return the evictions of other members that have not ended."""
+    return [row for row in _open_evictions() if row.node_id != identity.load().node_id]
+
+
+def evicted_ids() -> set[str]:
+    return {row.node_id for row in open_evictions()}
+
+
+def is_outdated(node_id: str) -> bool:
+    """Return whether events of a node must be refused, because it was evicted or removed."""
+    row = cluster_selectors.snapshot().rows.get(node_id)
+    has_left = row is not None and row.state == Lifecycle.LEFT
+    return has_left or database.fetch_one(_IS_EVICTED, (node_id,)) is not None
+
+
+def own_eviction() -> Eviction | None:
+    """Return the row that says that this node was evicted and has not joined again, or None."""
+    return next((r for r in _open_evictions() if r.node_id == identity.load().node_id), None)
+
+
+def is_rejoining() -> bool:
+    return own_eviction() is not None
+
+
+def is_active_member() -> bool:
+    """Return whether this node is an active, registered member."""
+    own = cluster_selectors.self_info()
+    return own.is_member and own.lifecycle == Lifecycle.ACTIVE
+
+
+def skip(actor: int, numbers: Sequence[int], destination: str = "") -> None:
+    """Tell a member, or all of them, that these events of this node will never be sent."""
+    SkippedEvent.objects.bulk_create(
+        SkippedEvent(
+            destination=destination, actor=actor, low=low, high=high, created_at=clock.utcnow()
+        )
+        for low, high in ranges_of(numbers)
+    )

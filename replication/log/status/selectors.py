@@ -1,0 +1,340 @@
+"""Figures of replication: what was delivered, what waits, and how old it is.
+
+The log has no gaps above a lane's cursor, so two positions tell how much waits. Only the bytes have
+to be summed up, each event once, however many lanes wait for it.
+"""
+
+import math
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from itertools import groupby
+from typing import Any
+
+from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
+
+from replication.core.failure_causes import OF_ONE_BUCKET
+from replication.core.rules import Rule, by_rank
+from replication.log import job_owners
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.status import rule_backlog
+from replication.log.status.rule_backlog import Unsent
+from replication.models import (
+    AppliedActor,
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    JobState,
+    Lane,
+    ReplicationEventRecord,
+)
+from rs3gw.common import clock, database
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.models import ClockShard, ConflictCount
+
+_applied_numbers = prepared(AppliedActor.objects.values_list("actor", "frontier"))
+_applied_ranges = prepared(AppliedActor.objects.values_list("actor", "frontier", "islands"))
+_own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
+# The cursors of a shard divide the waiting events into pieces, which are summed up separately.
+_PIECES = (
+    "WITH ends AS (SELECT DISTINCT shard, cursor FROM replication_lane), "
+    "pieces AS (SELECT shard, cursor, "
+    "LEAD(cursor) OVER (PARTITION BY shard ORDER BY cursor) AS up_to FROM ends) "
+    "SELECT p.shard, p.cursor, (SELECT COALESCE(SUM(e.body_size_bytes), 0) "
+    "FROM replication_replicationeventrecord e WHERE e.shard = p.shard AND e.position > p.cursor "
+    "AND e.position <= COALESCE(p.up_to, 9223372036854775807)) "
+    "FROM pieces p ORDER BY p.shard, p.cursor DESC"
+)
+RATE_VALID_SECONDS = 10.0
+# Events that were left to a stream and not sent yet; they count like those behind the cursor.
+IS_IN_STREAM = Q(state=DeliveryState.RETRY, attempts=0) & ~Q(stream="")
+_NO_DELIVERIES: dict[str, Any] = {
+    "parked": 0,
+    "retrying": 0,
+    "oldest": None,
+    "in_streams": 0,
+    "oldest_in_streams": None,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class LagSummary:
+    """Ages over all lanes, in seconds; 0 if nothing waits."""
+
+    average_seconds: float = 0.0
+    max_seconds: float = 0.0
+    p95_seconds: float = 0.0
+
+    @classmethod
+    def of(cls, ages_seconds: Sequence[float]) -> "LagSummary":
+        """Return the summary of these ages; p95 by the nearest-rank method."""
+        if not ages_seconds:
+            return cls()
+        ordered = sorted(ages_seconds)
+        rank = math.ceil(0.95 * len(ordered))
+        return cls(sum(ordered) / len(ordered), ordered[-1], ordered[rank - 1])
+
+
+@dataclass(frozen=True, slots=True)
+class _Unread:
+    """Events behind a lane's cursor: how many, and the date of the oldest."""
+
+    shard: int
+    cursor: int
+    events: int = 0
+    oldest_at: datetime | None = None
+
+
+def _unread_by_lane() -> dict[int, _Unread]:
+    """Return the events behind the cursor of each lane, by its id."""
+    shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
+    behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
+    lanes = Lane.objects.annotate(
+        first=Subquery(behind.values("position")[:1]),
+        last=Subquery(shard_log.order_by("-position").values("position")[:1]),
+        oldest_at=Subquery(behind.values("created_at")[:1]),
+    ).values_list("pk", "shard", "cursor", "first", "last", "oldest_at")
+    return {
+        pk: _Unread(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
+        for pk, shard, cursor, first, last, oldest_at in lanes
+    }
+
+
+def _events_to_read(lanes: Iterable[_Unread]) -> int:
+    """Return how many events `_unread_bytes` would read."""
+    most: dict[int, int] = {}
+    for lane in lanes:
+        most[lane.shard] = max(lane.events, most.get(lane.shard, 0))
+    return sum(most.values())
+
+
+def _unread_bytes() -> dict[tuple[int, int], int]:
+    """Return the size of all bodies behind each cursor, by shard and cursor."""
+    sizes: dict[tuple[int, int], int] = {}
+    for shard, pieces in groupby(database.fetch_all(_PIECES, ()), key=lambda piece: piece[0]):
+        total_bytes = 0
+        for _, cursor, size_bytes in pieces:
+            total_bytes += int(size_bytes)
+            sizes[shard, cursor] = total_bytes
+    return sizes
+
+
+def importing_buckets(region: str = "") -> frozenset[str]:
+    """Return the buckets that are being imported from this S3 server, or from any."""
+    jobs = CopyJob.objects.filter(
+        kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED]
+    )
+    if region:
+        jobs = jobs.filter(region=region)
+    return frozenset(job.bucket for job in jobs if not job_owners.bucket_status(job).is_lost)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LaneStatus:
+    """A lane and what waits for it.
+
+    Attributes:
+        pending: Number of events behind the cursor, and of those left to streams.
+        lag_seconds: Age of the oldest event that waits or is retried; 0 if there is none.
+        parked: Number of events that wait for a person.
+        retrying: Number of events that failed and are sent again later.
+        waiting_seconds: Age of the oldest pending event; 0 if there is none.
+        left_out: Number of events behind the cursor that no rule sends; they are not pending.
+        waiting_since: Date of the oldest other event behind the cursor.
+    """
+
+    lane: Lane
+    pending: int = 0
+    pending_bytes: int = 0
+    lag_seconds: float = 0.0
+    parked: int = 0
+    retrying: int = 0
+    waiting_seconds: float = 0.0
+    left_out: int = 0
+    waiting_since: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReplicationStats:
+    events_replicated: int
+    events_pending: int
+    events_parked: int
+    events_retrying: int
+    bytes_pending: int
+    bandwidth_bytes_per_second: float
+    lag: LagSummary
+
+
+def frontiers() -> dict[int, int]:
+    """Return the number up to which each writer's changes were applied here; all of its own."""
+    return dict(_applied_numbers() + _own_numbers())
+
+
+def applied() -> dict[int, AppliedRanges]:
+    """Return the changes of each writer that were applied here, including those behind a gap."""
+    by_actor = {
+        actor: AppliedRanges(frontier, tuple(map(tuple, islands)))
+        for actor, frontier, islands in _applied_ranges()
+    }
+    by_actor |= {actor: AppliedRanges(seq) for actor, seq in _own_numbers()}
+    return {actor: ranges for actor, ranges in by_actor.items() if ranges != AppliedRanges()}
+
+
+def highest_applied() -> dict[int, int]:
+    """Return each writer's highest change that was applied here, even behind a gap."""
+    highest = {
+        actor: max([frontier, *(high for _, high in islands)])
+        for actor, frontier, islands in _applied_ranges()
+    }
+    return highest | dict(_own_numbers())
+
+
+def rules_of(bucket_name: str) -> list[Rule]:
+    """Return the rules of a bucket in the order of their priority, disabled ones too."""
+    rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name).select_related("region")
+    return by_rank(row.to_rule() for row in rows)
+
+
+def names_of_former_rules(bucket_name: str) -> frozenset[str]:
+    """Return the names of the rules that were made for other accounts' buckets of this name."""
+    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
+    return frozenset(rows.values_list("name", flat=True)).difference(rule_ids(bucket_name))
+
+
+def regions_by_bucket() -> dict[str, list[str]]:
+    """Return the regions that enabled rules send each bucket to."""
+    regions: dict[str, list[str]] = {}
+    enabled = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    for bucket, region in enabled.order_by("region__name").values_list("bucket", "region__name"):
+        if region not in regions.setdefault(bucket, []):
+            regions[bucket].append(region)
+    return regions
+
+
+def rule_ids(bucket_name: str) -> dict[str, int]:
+    rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name)
+    return dict(rows.values_list("name", "pk"))
+
+
+def lanes_overview(
+    *, events_read_max: int | None = None, counts_all: bool = False
+) -> list[LaneStatus]:
+    """Return every lane with what waits for it.
+
+    Args:
+        events_read_max: If more events wait, return the bytes measured within the last minute
+            instead of reading them all. None always reads them.
+        counts_all: Whether events that no rule sends count too: the log has to keep them.
+    """
+    lanes = list(Lane.objects.all())
+    behind = _unread_by_lane()
+    deliveries, dates = _open_deliveries()
+    in_streams = sum(row["in_streams"] for row in deliveries.values())
+    events = _events_to_read(behind.values()) + in_streams
+    is_measured = events_read_max is None or events <= events_read_max
+    sizes = _unread_bytes() if is_measured and events else {}
+    stream_bytes = _bytes_in_streams() if is_measured and events else {}
+    now, counter = clock.utcnow(), cache(rule_backlog.Counter)
+    statuses = []
+    for lane in lanes:
+        unread = behind.get(lane.pk, _Unread(lane.shard, lane.cursor))
+        row = deliveries.get(lane.pk, _NO_DELIVERIES)
+        unread_bytes = sizes.get((unread.shard, unread.cursor), 0)
+        waiting = Unsent(unread.events, unread_bytes, unread.oldest_at)
+        if unread.events and lane.destination_kind == DestinationKind.REGION and not counts_all:
+            if is_measured:
+                waiting = sum(counter().by_rule(lane).values(), Unsent())
+            elif lane.left_out or lane.waiting_since:
+                waiting = Unsent(max(0, unread.events - lane.left_out), 0, lane.waiting_since)
+        size_bytes = lane.waiting_bytes
+        if is_measured:
+            size_bytes = waiting.size_bytes + stream_bytes.get(lane.pk, 0)
+        pending = [waiting.since, dates.get(row["oldest_in_streams"])]
+        statuses.append(
+            LaneStatus(
+                lane=lane,
+                left_out=unread.events - waiting.changes,
+                waiting_since=waiting.since,
+                pending=waiting.changes + row["in_streams"],
+                pending_bytes=size_bytes,
+                lag_seconds=_age_seconds([*pending, dates.get(row["oldest"])], now),
+                parked=row["parked"],
+                retrying=row["retrying"],
+                waiting_seconds=_age_seconds(pending, now),
+            )
+        )
+    return statuses
+
+
+def _age_seconds(dates: Iterable[datetime | None], now: datetime) -> float:
+    oldest = min((date for date in dates if date is not None), default=now)
+    return max(0.0, (now - oldest).total_seconds())
+
+
+def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
+    """Return the retries and parked events of each lane, and the dates of the events named there.
+
+    Later events have greater ids, so the oldest one is found without reading any.
+    """
+    by_lane: dict[int, dict[str, Any]] = {
+        row["lane_id"]: dict(row)
+        for row in Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
+        .values("lane_id")
+        .annotate(
+            parked=Count("pk", filter=Q(state=DeliveryState.PARKED)),
+            retrying=Count("pk", filter=Q(state=DeliveryState.RETRY) & ~IS_IN_STREAM),
+            # A refused bucket has its own lag, which says nothing about the link.
+            oldest=Min("event_id", filter=~Q(cause__in=OF_ONE_BUCKET)),
+            in_streams=Count("pk", filter=IS_IN_STREAM),
+            oldest_in_streams=Min("event_id", filter=IS_IN_STREAM),
+        )
+    }
+    ids = {row[name] for row in by_lane.values() for name in ("oldest", "oldest_in_streams")}
+    events = ReplicationEventRecord.objects.filter(pk__in=ids - {None})
+    return by_lane, dict(events.values_list("pk", "created_at"))
+
+
+def _bytes_in_streams() -> dict[int, int]:
+    rows = Delivery.objects.filter(IS_IN_STREAM).values("lane_id")
+    return dict(rows.annotate(size=Sum("event__body_size_bytes")).values_list("lane_id", "size"))
+
+
+def replication_stats() -> ReplicationStats:
+    return summarise(lanes_overview())
+
+
+def summarise(statuses: list[LaneStatus]) -> ReplicationStats:
+    return ReplicationStats(
+        events_replicated=sum(status.lane.events_delivered for status in statuses),
+        events_pending=sum(status.pending + status.retrying for status in statuses),
+        events_parked=sum(status.parked for status in statuses),
+        events_retrying=sum(status.retrying for status in statuses),
+        bytes_pending=sum(status.pending_bytes for status in statuses),
+        bandwidth_bytes_per_second=sum(_current_rate(status.lane) for status in statuses),
+        lag=LagSummary.of([status.lag_seconds for status in statuses]),
+    )
+
+
+def _current_rate(lane: Lane) -> float:
+    if lane.last_success_at is None:
+        return 0.0
+    age_seconds = (clock.utcnow() - lane.last_success_at).total_seconds()
+    return lane.rate_bytes_per_second if age_seconds < RATE_VALID_SECONDS else 0.0
+
+
+def conflict_counts() -> dict[str, tuple[int, int, int]]:
+    """Return how many conflicts were detected and resolved here, and errors, by strategy."""
+    rows = ConflictCount.objects.all()
+    return {row.strategy: (row.detected, row.resolved, row.errors) for row in rows}
+
+
+def bandwidth_peak() -> float:
+    return float(Lane.objects.aggregate(peak=Max("peak_bytes_per_second"))["peak"] or 0.0)
+
+
+def delivered_bytes() -> int:
+    return int(Lane.objects.aggregate(total=Sum("bytes_delivered"))["total"] or 0)

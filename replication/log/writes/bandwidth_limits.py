@@ -1,0 +1,128 @@
+"""Bandwidth limits for traffic to other regions, as operators set them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from replication.core.schedule import BadLimit, check_rate, parse_schedule
+from replication.log import bucket_owners
+from replication.log.errors import ControlError
+from replication.log.status import selectors
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.models import (
+    BandwidthLimit,
+    BucketReplicationConfig,
+    LimitScope,
+    ReplicationRegion,
+)
+from rs3gw.common import clock
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+BANDWIDTH_SCOPE = "bandwidth"
+LIFT_SECONDS_MAX = 7 * 86_400
+LIFT_SECONDS_DEFAULT = 3600
+
+
+class NodeBandwidth:
+    """What this node's lanes send, in all processes: the specification's tracker."""
+
+    def current_rate(self) -> float:
+        return selectors.replication_stats().bandwidth_bytes_per_second
+
+    def peak_rate(self) -> float:
+        return selectors.bandwidth_peak()
+
+
+def save_limit(
+    *,
+    scope: str,
+    name: str = "",
+    bytes_per_second: int,
+    schedule: Sequence[Mapping[str, Any]] = (),
+    author: str = "",
+) -> BandwidthLimit:
+    """Limit what each node of this region sends to others.
+
+    Args:
+        scope: `node` for all of it, `region` for a region, `bucket` for a bucket.
+        name: Name of the region or bucket; empty for `node`.
+        bytes_per_second: 1024 or more; 0 for no limit.
+        schedule: Limits at certain hours, as `replication.core.schedule.parse_schedule` reads them.
+
+    Raises:
+        ControlError: The name does not exist, or the limit is invalid.
+    """
+    if scope == LimitScope.RULE:
+        raise ControlError("The limit of a rule is set in the rule: bandwidth_bytes_per_second.")
+    _check_name(scope, name)
+    try:
+        check_rate(bytes_per_second)
+        parse_schedule(schedule)
+    except BadLimit as error:
+        raise ControlError(str(error)) from None
+    value = {"bytes_per_second": bytes_per_second, "schedule": [dict(w) for w in schedule]}
+    lifted_until = _current(scope, name).lifted_until
+    until_ms = int(lifted_until.timestamp() * 1000) if lifted_until else 0
+    return _write(scope, name, value, until_ms, author)
+
+
+def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
+    delete_register(scope=BANDWIDTH_SCOPE, name=f"{limit.scope}/{limit.name}", author=author)
+
+
+def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") -> BandwidthLimit:
+    """Lift a limit on every node for some time; it comes back by itself.
+
+    Args:
+        scope: `node`, `region`, `bucket` or `rule`.
+        name: Name of the region, bucket or rule; empty for `node`.
+        seconds: For how long, up to LIFT_SECONDS_MAX; 0 brings the limit back now.
+
+    Raises:
+        ControlError: The name does not exist, or the time is invalid.
+    """
+    if not 0 <= seconds <= LIFT_SECONDS_MAX:
+        raise ControlError("A limit can be lifted for up to 7 days; 0 seconds applies it again.")
+    _check_name(scope, name)
+    limit = _current(scope, name)
+    value = {"bytes_per_second": limit.bytes_per_second, "schedule": limit.schedule}
+    until_ms = clock.now_ms() + int(seconds * 1000) if seconds else 0
+    return _write(scope, name, value, until_ms, author)
+
+
+def _write(
+    scope: str, name: str, value: dict[str, object], lifted_until_ms: int, author: str
+) -> BandwidthLimit:
+    value |= {"lifted_until_ms": lifted_until_ms, "changed_by": author}
+    windows = parse_schedule(value["schedule"])
+    # Older releases fail on a window with a time zone, so they get the same hours in UTC.
+    value["zoned_schedule"] = value["schedule"]
+    value["schedule"] = [window.in_utc(clock.utcnow()).to_json() for window in windows]
+    put_register(scope=BANDWIDTH_SCOPE, name=f"{scope}/{name}", value=value, author=author)
+    return BandwidthLimit.objects.get(scope=scope, name=name)
+
+
+def _current(scope: str, name: str) -> BandwidthLimit:
+    limit = BandwidthLimit.objects.filter(scope=scope, name=name).first()
+    return (
+        BandwidthLimit()
+        if limit is None or bucket_owners.is_limit_of_former_owner(limit)
+        else limit
+    )
+
+
+def _check_name(scope: str, name: str) -> None:
+    named = {
+        LimitScope.REGION.value: ReplicationRegion.objects.filter(name=name),
+        LimitScope.BUCKET.value: Bucket.objects.filter(name=name, state__in=SERVED_STATES),
+        LimitScope.RULE.value: BucketReplicationConfig.objects.filter(name=name),
+    }
+    if scope == LimitScope.NODE:
+        if name:
+            raise ControlError("A node limit takes no name: the same limit applies to every node.")
+    elif scope not in named:
+        raise ControlError(f"The scope of a limit must be one of {', '.join(LimitScope.values)}.")
+    elif not name:
+        raise ControlError(f"Enter the name of the {scope}.")
+    elif not named[scope].exists():
+        raise ControlError(f"There is no {scope} {name!r}.")

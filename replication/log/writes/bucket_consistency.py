@@ -1,0 +1,111 @@
+"""The consistency that each bucket asks for, and the write mode that follows from it now."""
+
+import logging
+from functools import lru_cache
+from uuid import UUID
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.conf import WRITE_MODES
+from cluster.core.config import ReplicationMode
+from replication.log import bucket_state, registers
+from replication.log.core.consistency_levels import (
+    DEFAULT,
+    BadConsistency,
+    Consistency,
+    effective_write,
+    is_degraded,
+    parse,
+)
+from replication.log.errors import WritesHeld
+from replication.log.writes import write_modes
+from replication.models import Register
+from rs3gw.common import clock, process_state
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+
+logger = logging.getLogger(__name__)
+SETTING = "consistency"
+
+
+def of(bucket: Bucket) -> Consistency:
+    return _of_revision(bucket.pk, bucket.incarnation, bucket.settings_revision)
+
+
+@process_state.resettable
+@lru_cache(maxsize=10_000)
+def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
+    bucket = Bucket.objects.filter(pk=pk).first()
+    if bucket is None:
+        return DEFAULT
+    scopes = [
+        f"bucket:{generation.incarnation}"
+        for generation in bucket_state.undeleted_generations(bucket)
+    ]
+    value = registers.read_newest(scopes, SETTING)
+    try:
+        return DEFAULT if value is None else parse(str(value["text"]))
+    except BadConsistency as error:
+        # A newer version may have written it. Ask too many nodes rather than too few.
+        logger.error("the consistency setting of bucket %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
+        return Consistency(write=ReplicationMode.QUORUM)
+
+
+def write_mode(bucket: Bucket) -> ReplicationMode:
+    """Return who must confirm a write to a bucket now."""
+    wanted, default = of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
+    if wanted.degrade_after_seconds:
+        return effective_write(wanted, default, silences_seconds())
+    return wanted.write or default
+
+
+def preflight(bucket: Bucket) -> None:
+    """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
+
+    Raises:
+        WriteRefused: Too few members can be reached, or another region is the main site.
+    """
+    if bucket.writes_held_for:
+        raise WritesHeld(bucket.writes_held_for)
+    write_modes.preflight(write_mode(bucket))
+
+
+def is_confirmed(bucket: Bucket) -> bool:
+    """Return whether other members confirm writes to a bucket before the writer is answered."""
+    return write_mode(bucket) != ReplicationMode.ASYNCHRONOUS
+
+
+def silences_seconds() -> list[float]:
+    """Return for how long each unreachable member has been silent."""
+    now = clock.utcnow()
+    return [
+        (now - node.last_seen).total_seconds()
+        for node in cluster_selectors.registered_peers()
+        if not node.is_routable
+    ]
+
+
+def degraded_buckets() -> list[str]:
+    """Return the buckets that take writes although members that must confirm them are down."""
+    silences = silences_seconds()
+    if not silences:
+        return []
+    wanting = Register.objects.filter(
+        scope__startswith="bucket:", name=SETTING, is_deleted=False
+    ).values_list("scope", "value")
+    names = []
+    for scope, value in wanting:
+        if not is_degraded(_parsed(value), silences):
+            continue
+        bucket = selectors.find_incarnation(scope.partition(":")[2])
+        if bucket is not None and bucket.state in selectors.SERVED_STATES:
+            names.append(bucket.name)
+    return sorted(set(names))
+
+
+def _parsed(value: object) -> Consistency:
+    try:
+        return parse(str(value["text"])) if isinstance(value, dict) else DEFAULT
+    except (BadConsistency, KeyError):
+        return DEFAULT

@@ -1,0 +1,498 @@
+"""Multipart uploads whose requests arrive on different nodes.
+
+The row of an upload is on the node where it began, and parts stay where they arrived. Nothing is
+replicated until the upload is complete: the node that completes it asks the others for their parts.
+Of two parts with one number, the later one counts.
+"""
+
+import contextlib
+import hashlib
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from functools import partial
+from http import HTTPStatus
+from typing import Any, cast
+
+from cluster import selectors as cluster_selectors
+from cluster.conf import cluster_config
+from cluster.core.node import NodeInfo
+from cluster.rpc import call_many
+from replication.core.events import ReplicationEvent
+from replication.log import bodies
+from replication.log.errors import ControlError, UploadSettling, WriteIndeterminate, WriteRefused
+from replication.log.member_endpoints import (
+    END_UPLOAD,
+    LIST_UPLOADS,
+    READ_UPLOAD,
+    UploadDescription,
+    UploadOutcomeReport,
+    UploadPage,
+    UploadQuery,
+)
+from replication.log.writes.object_writes import Condition, commit_upload
+from replication.log.writes.write_modes import ReplicationEngine
+from rs3gw.common import clock, identity, ids
+from rs3gw.storage import blobs, commit, rows, selectors, uploads
+from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
+from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
+from rs3gw.storage.errors import InvalidPart, NodesMissing, NoSuchUpload
+from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
+
+ENDED_KEPT = timedelta(days=1)
+STALE_AFTER = timedelta(hours=1)
+MINUTES_PER_HOUR = 60
+Json = dict[str, Any]
+# Until then, the client's request may still wait for other nodes itself.
+CONFIRM_AFTER = timedelta(minutes=1)
+SETTLED_AT_ONCE = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Gathered:
+    """An upload as all members know it.
+
+    Attributes:
+        parts: The valid part of each number.
+        uploaded_at: When it arrived, by number.
+        is_whole: Whether every member answered.
+        ended: How the upload ended, if a member knows that it did.
+    """
+
+    parts: Mapping[int, PartInfo] = field(default_factory=dict)
+    uploaded_at: Mapping[int, datetime] = field(default_factory=dict)
+    is_whole: bool = True
+    ended: UploadOutcomeReport | None = None
+
+
+def describe(upload_id: str) -> UploadDescription | None:
+    """Return what this node knows of an upload, None if it knows nothing."""
+    ended = uploads.find_ended(upload_id)
+    if ended is not None:
+        state: UploadOutcomeReport = {
+            "outcome": ended.outcome,
+            "result": ended.result,
+            "is_confirmed": ended.is_confirmed,
+        }
+        return {"ended": state}
+    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
+    if upload is None:
+        return None
+    return {"upload": _record(upload), "parts": [_part_record(p) for p in upload.parts.all()]}
+
+
+def _record(upload: MultipartUpload) -> Json:
+    checksum = (upload.checksum_algorithm, upload.checksum_type)
+    # Older nodes do not know newer algorithms, but take parts without one.
+    is_new = upload.checksum_algorithm not in (*FIRST_ALGORITHMS, "")
+    declared = ("", "") if is_new else checksum
+    return {
+        "upload_id": upload.upload_id,
+        "incarnation": str(upload.bucket.incarnation),
+        "key": upload.key,
+        "owner": upload.owner,
+        "initiated_at": upload.initiated_at.isoformat(),
+        "headers": upload.headers,
+        "metadata": upload.metadata,
+        "tags": upload.tags,
+        "checksum_algorithm": declared[0],
+        "checksum_type": declared[1],
+        "checksum": checksum,
+    }
+
+
+def _checksum_of(record: Json) -> dict[str, str]:
+    """Return the checksum algorithm and type from the record of an older or newer node."""
+    algorithm, kind = record.get("checksum") or (
+        record["checksum_algorithm"],
+        record["checksum_type"],
+    )
+    return {"checksum_algorithm": algorithm, "checksum_type": kind}
+
+
+def _part_record(part: UploadPart) -> list[Any]:
+    info = PartInfo(
+        number=part.number,
+        size_bytes=part.size_bytes,
+        etag=part.etag,
+        sha256=part.sha256,
+        checksums=part.checksums,
+    )
+    return [info.to_json(), part.uploaded_at.isoformat()]
+
+
+def describe_all(
+    bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int
+) -> UploadPage:
+    """Return a page of this node's uploads of a bucket."""
+    page = selectors.list_uploads(
+        bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
+    )
+    return {"uploads": [_record(upload) for upload in page]}
+
+
+def _other_members() -> list[NodeInfo]:
+    own_id = identity.load().node_id
+    return [node for node in cluster_selectors.registered() if node.node_id != own_id]
+
+
+def _routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
+    routable = {node.node_id for node in cluster_selectors.routable()}
+    return [node for node in nodes if node.node_id in routable]
+
+
+def _descriptions(nodes: Sequence[NodeInfo], upload_id: str) -> list[UploadDescription | None]:
+    """Return each node's description: {} if it knows nothing, None if it did not answer."""
+    replies = call_many(_routable(nodes), READ_UPLOAD.at(upload_id), None)
+    unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
+    return [{} if node.node_id in unknown else replies.answers.get(node.node_id) for node in nodes]
+
+
+def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
+    """Return an upload that is under way, copying its row from another node if needed.
+
+    Raises:
+        NoSuchUpload: Nobody knows it, it has ended, or it has another key.
+        NodesMissing: The node where it began does not answer, and no other node knows it.
+    """
+    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
+    if upload is None:
+        upload = _adopt(upload_id)
+    if upload.bucket_id != bucket.pk or upload.key != key:
+        raise NoSuchUpload
+    return upload
+
+
+def _adopt(upload_id: str) -> MultipartUpload:
+    if uploads.find_ended(upload_id) is not None:
+        raise NoSuchUpload
+    home = ids.upload_home(upload_id)
+    others = _other_members()
+    if not home or not others:
+        raise NoSuchUpload
+    is_home_down = False
+    # Ask the node where it began first, and the others if that one does not answer.
+    for nodes in ([n for n in others if n.node_id == home], others):
+        for node, answer in zip(nodes, _descriptions(nodes, upload_id), strict=True):
+            if answer and "ended" in answer:
+                raise NoSuchUpload
+            if answer and "upload" in answer:
+                return _save_row(answer["upload"])
+            is_home_down |= answer is None and node.node_id == home
+    if is_home_down:
+        raise NodesMissing(
+            f"The upload was started on the node {home}, which does not answer now. Retry when "
+            "that node is back."
+        )
+    raise NoSuchUpload
+
+
+def _save_row(record: Json) -> MultipartUpload:
+    bucket = selectors.find_incarnation(str(record["incarnation"]))
+    if bucket is None:
+        raise NoSuchUpload
+    headers = ObjectHeaders.from_json(record["headers"], record["metadata"], record["tags"])
+    return uploads.adopt_upload(
+        bucket=bucket,
+        new=uploads.NewUpload(
+            key=record["key"],
+            headers=headers,
+            owner=record["owner"],
+            conditions=uploads.conditions_in(record["headers"]),
+            **_checksum_of(record),
+        ),
+        upload_id=record["upload_id"],
+        initiated_at=datetime.fromisoformat(record["initiated_at"]),
+    )
+
+
+def gather_parts(upload_id: str) -> Gathered:
+    """Return an upload as all members that answer know it."""
+    answers = _descriptions(_other_members(), upload_id)
+    descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
+    parts: dict[int, PartInfo] = {}
+    arrived: dict[int, datetime] = {}
+    for answer in descriptions:
+        for record, text in answer.get("parts", []):
+            info, uploaded_at = PartInfo.from_json(record), datetime.fromisoformat(text)
+            if info.number not in arrived or uploaded_at > arrived[info.number]:
+                parts[info.number], arrived[info.number] = info, uploaded_at
+    ended = next((answer["ended"] for answer in descriptions if "ended" in answer), None)
+    return Gathered(parts, arrived, None not in answers, ended)
+
+
+def gather_uploads(
+    bucket: Bucket, *, prefix: str, key_marker: str, id_marker: str, limit: int
+) -> list[MultipartUpload]:
+    """Return the uploads of a bucket on all members, by key and id; one more than `limit`."""
+    page: Json = {
+        "prefix": prefix,
+        "key_marker": key_marker,
+        "id_marker": id_marker,
+        "limit": limit,
+    }
+    query = cast("UploadQuery", {"incarnation": str(bucket.incarnation), **page})
+    by_id = {upload.upload_id: upload for upload in selectors.list_uploads(bucket, **page)}
+    for answer in call_many(_routable(_other_members()), LIST_UPLOADS, query).answers.values():
+        for record in answer.get("uploads", []):
+            if record["upload_id"] not in by_id and not uploads.find_ended(record["upload_id"]):
+                by_id[record["upload_id"]] = _unsaved_row(bucket, record)
+    ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
+    return ordered[: limit + 1]
+
+
+def _unsaved_row(bucket: Bucket, record: Json) -> MultipartUpload:
+    """Return an upload of another node as a row that is not saved."""
+    return MultipartUpload(
+        upload_id=record["upload_id"],
+        bucket=bucket,
+        key=record["key"],
+        owner=record["owner"],
+        initiated_at=datetime.fromisoformat(record["initiated_at"]),
+        headers=record["headers"],
+        **_checksum_of(record),
+    )
+
+
+def choose_parts(gathered: Gathered, named: Sequence[tuple[int, str]]) -> tuple[PartInfo, ...]:
+    """Return the parts that complete an upload.
+
+    Raises:
+        NodesMissing: A part is unknown, and a member that may have it does not answer.
+        InvalidPart, InvalidPartOrder, EntityTooSmall: The list does not match the uploaded parts.
+    """
+    try:
+        return uploads.choose_parts(gathered.parts, named)
+    except InvalidPart:
+        if gathered.is_whole:
+            raise
+        raise NodesMissing from None
+
+
+def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
+    """Copy the bodies of parts that are on other nodes to this one.
+
+    Raises:
+        BodyMissing: No reachable node has one of them.
+        StorageFull: This node's disk is full.
+    """
+    for part in parts:
+        stored_bytes = sealed_size(part.size_bytes) if is_sealed else part.size_bytes
+        if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
+            continue
+        body = blobs.stage_stored(bodies.open_one(part.sha256, stored_bytes, 0, stored_bytes))
+        if body.sha256_hex != part.sha256:
+            body.discard()
+            raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
+        if body.inline is not None:
+            commit.run(partial(rows.upsert_inline, part.sha256, body.inline))
+        body.install()
+
+
+def _announce_ended(upload_id: str) -> None:
+    """Tell the members that an upload has ended; `settle` tries again where that fails."""
+    ended = uploads.find_ended(upload_id)
+    if ended is None:
+        return
+    nodes = [node for node in _other_members() if node.node_id in ended.untold]
+    report = UploadOutcomeReport(outcome=ended.outcome, result=ended.result)
+    replies = call_many(_routable(nodes), END_UPLOAD.at(upload_id), report)
+    reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
+    unreached = [node.node_id for node in nodes if node.node_id not in reached]
+    if not ended.is_confirmed or unreached != ended.untold:
+        uploads.settle_ended(upload_id, untold=unreached)
+
+
+def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
+    """Note that an upload has ended on another node."""
+    # If it ended differently here at the same time, each node keeps its own outcome.
+    with contextlib.suppress(NoSuchUpload):
+        commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
+
+
+def drop_stale() -> None:
+    """Delete old uploads that have ended elsewhere without this node being told."""
+    now = clock.utcnow()
+    uploads.forget_ended(before=now - ENDED_KEPT)
+    by_id = {node.node_id: node for node in _other_members()}
+    for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
+        home = by_id.get(ids.upload_home(upload.upload_id))
+        # This runs once a minute and asks for each upload once an hour.
+        if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
+            continue
+        [answer] = _descriptions([home], upload.upload_id)
+        # A node that does not know its own upload may have lost its disk; then keep what is here.
+        if answer and "ended" in answer:
+            ended = answer["ended"]
+            record_ended(upload.upload_id, ended["outcome"], ended["result"])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Completion:
+    """A client's request to complete an upload.
+
+    Attributes:
+        parts: Number and entity tag without quotes of each part, ascending.
+        checksums: Called with the chosen parts; returns the checksums of the object by algorithm,
+            and their type, or raises to refuse.
+        condition: As in `put_object`.
+    """
+
+    parts: Sequence[tuple[int, str]]
+    checksums: Callable[[tuple[PartInfo, ...]], tuple[Mapping[str, str], str]]
+    condition: Condition | None = None
+
+
+def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry:
+    """Store the object of an upload, wherever its parts are, and end the upload.
+
+    Raises:
+        InvalidPart, InvalidPartOrder, EntityTooSmall: The list does not match the uploaded parts.
+        NodesMissing, BodyMissing: A part may be on a node that does not answer.
+        NoSuchUpload: The upload was completed or aborted in the meantime.
+        WriteIndeterminate: Stored here, but too few nodes confirmed it in time. A repeated request
+            waits for them again.
+    """
+    gathered = gather_parts(upload.upload_id)
+    if gathered.ended is not None:
+        raise NoSuchUpload
+    chosen = choose_parts(gathered, completion.parts)
+    checksums, checksum_type = completion.checksums(chosen)
+    entry = replace(
+        uploads.multipart_entry(upload, chosen),
+        checksums=dict(checksums),
+        checksum_type=checksum_type,
+    )
+    _fetch_parts(chosen, is_sealed=bool(entry.headers.encryption))
+    members = [node.node_id for node in _other_members()]
+
+    def end(stored: Entry) -> None:
+        if uploads.find_ended(upload.upload_id) is not None:
+            raise NoSuchUpload
+        uploads.end_upload(
+            upload.upload_id,
+            UploadOutcome.COMPLETED,
+            _result_of(stored, upload.bucket, completion.parts),
+            is_confirmed=False,
+            untold=members,
+        )
+
+    stored = commit_upload(
+        bucket=upload.bucket, entry=entry, condition=completion.condition, end=end
+    )
+    _announce_ended(upload.upload_id)
+    return stored
+
+
+def _result_of(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -> dict[str, object]:
+    """Return the result to store for a client that repeats its request."""
+    return {
+        "bucket": bucket.name,
+        "key": entry.key,
+        "named": _digest(named),
+        "etag": entry.etag,
+        "version_id": entry.version_id,
+        "checksums": dict(entry.checksums),
+        "checksum_type": entry.checksum_type,
+        "encryption": dict(entry.headers.encryption),
+    }
+
+
+def _digest(named: Sequence[tuple[int, str]]) -> str:
+    return hashlib.sha256(json.dumps([list(part) for part in named]).encode()).hexdigest()
+
+
+def completed_before(
+    *, bucket: Bucket, key: str, upload_id: str, parts: Sequence[tuple[int, str]]
+) -> Mapping[str, Any] | None:
+    """Return how an upload was completed with these parts, on any node; None if it was not.
+
+    Raises:
+        UploadSettling: Another node completed it, and too few nodes have confirmed it so far.
+        WriteRefused, WriteIndeterminate: This node completed it, and too few have confirmed it.
+    """
+    here = uploads.find_ended(upload_id)
+    if here is None:
+        there = gather_parts(upload_id).ended
+        if there is None or not _is_repeat(there["outcome"], there["result"], bucket, key, parts):
+            return None
+        if not there.get("is_confirmed", True):
+            raise UploadSettling
+        return dict(there["result"])
+    if not _is_repeat(here.outcome, here.result, bucket, key, parts):
+        return None
+    if not here.is_confirmed:
+        _confirm(here)
+        _announce_ended(upload_id)
+    return dict(here.result)
+
+
+def _is_repeat(
+    outcome: str,
+    result: Mapping[str, Any],
+    bucket: Bucket,
+    key: str,
+    parts: Sequence[tuple[int, str]],
+) -> bool:
+    """Return whether an upload was completed with the same parts."""
+    ended = (result.get("bucket"), result.get("key"), result.get("named"))
+    return outcome == UploadOutcome.COMPLETED and ended == (bucket.name, key, _digest(parts))
+
+
+def _confirm(ended: EndedUpload) -> None:
+    """Send the object of an upload to the nodes that its write mode asks for.
+
+    Raises:
+        WriteRefused, WriteIndeterminate: Too few members can be reached, or confirmed in time.
+    """
+    event = ReplicationEvent.put_object(
+        bucket=ended.result["bucket"],
+        key=ended.result["key"],
+        etag=ended.result["etag"],
+        size=0,
+        content_type="",
+        metadata={},
+    )
+    # If the log no longer has the event, every node has it.
+    with contextlib.suppress(ControlError):
+        ReplicationEngine(cluster_config()).replicate(event)
+
+
+def abort_upload(*, upload: MultipartUpload) -> None:
+    """Abort an upload on every node; its bodies are collected later.
+
+    Raises:
+        NoSuchUpload: It was completed or aborted in the meantime.
+    """
+    ended = gather_parts(upload.upload_id).ended
+    if ended is not None:
+        if ended.get("is_confirmed", True):
+            record_ended(upload.upload_id, ended["outcome"], ended["result"])
+        raise NoSuchUpload
+    members = [node.node_id for node in _other_members()]
+    commit.run(
+        lambda: uploads.end_upload(upload.upload_id, UploadOutcome.ABORTED, {}, untold=members)
+    )
+    _announce_ended(upload.upload_id)
+
+
+def settle() -> None:
+    """Send completed objects to enough nodes, and tell members that were down what has ended."""
+    after = 0
+    while pending := uploads.unsettled(after=after, limit=SETTLED_AT_ONCE):
+        after = pending[-1].pk
+        for ended in pending:
+            if ended.is_confirmed or _is_confirmed_now(ended):
+                _announce_ended(ended.upload_id)
+
+
+def _is_confirmed_now(ended: EndedUpload) -> bool:
+    if ended.ended_at > clock.utcnow() - CONFIRM_AFTER:
+        return False
+    try:
+        _confirm(ended)
+    except (WriteRefused, WriteIndeterminate):
+        return False
+    return True

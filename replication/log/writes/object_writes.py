@@ -1,0 +1,520 @@
+"""Local writes: storing, copying and deleting objects, and changing their tags and locks."""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.core.config import ReplicationMode
+from replication.core.events import ReplicationEvent
+from replication.log import bodies, bucket_state, event_log, notification_hooks
+from replication.log.entries import attribute_event, entry_event
+from replication.log.errors import WritesHeld
+from replication.log.sending import worker_wakeup
+from replication.log.status.selectors import importing_buckets
+from replication.log.writes import bucket_consistency, quorum_reads, write_modes
+from replication.models import AppliedActor
+from rs3gw.common import clock, identity, ids
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import request_ids
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    past_versions,
+    rows,
+    selectors,
+    version_attributes,
+    versions,
+)
+from rs3gw.storage.blobs import StagedBody
+from rs3gw.storage.core.attribute_merging import Attribute, applied
+from rs3gw.storage.core.objects import (
+    MODIFIED_MS,
+    NO_HEADERS,
+    NULL_VERSION,
+    Entry,
+    ObjectHeaders,
+    Settlement,
+)
+from rs3gw.storage.core.siblings import Dot, Newer, is_followed
+from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
+from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.version_attributes import VersionDot
+
+# Called in the transaction with the version that a write replaces; raises to refuse the write.
+Condition = Callable[[Entry | None], None]
+Check = Callable[[Bucket], None]
+# Called in the transaction with the bucket as it is then; returns the entry to store, or raises.
+Make = Callable[[Bucket], Entry]
+MakeSome = Callable[[Bucket], Sequence[Entry]]
+
+
+def put_object(
+    *,
+    bucket: Bucket,
+    key: str,
+    body: StagedBody,
+    headers: ObjectHeaders,
+    checksums: Mapping[str, str] | None = None,
+    condition: Condition | None = None,
+) -> Entry:
+    """Store an object and carry it to the other nodes as the write mode asks.
+
+    Args:
+        key: 1 to 1024 bytes of UTF-8.
+        body: The received bytes, which are moved into place here.
+        checksums: Which of the body's checksums to keep; None for all.
+        condition: Called in the transaction with the version that is replaced, or None; raises to
+            refuse the write.
+
+    Raises:
+        NoSuchBucket: The bucket was deleted in the meantime.
+        WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
+    """
+    body.install()
+    entry = _new_entry(
+        bucket,
+        key,
+        headers,
+        etag=body.md5_hex,
+        sha256=body.sha256_hex,
+        size_bytes=body.size_bytes,
+        checksums=dict(body.checksums if checksums is None else checksums),
+        checksum_type="FULL_OBJECT" if body.checksums else "",
+    )
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, key, make, inline=body.inline, is_exclusive=condition is not None)
+
+
+def copy_object(
+    *,
+    bucket: Bucket,
+    key: str,
+    source: Entry,
+    headers: ObjectHeaders,
+    condition: Condition | None = None,
+) -> Entry:
+    """Store a copy of a version: a new index entry with the same bodies.
+
+    Raises:
+        NoSuchBucket: The bucket was deleted in the meantime.
+        WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
+    """
+    if source.headers.tier:
+        bodies.fetch_moved(source)
+    # The copy is a local write, even if its source was imported.
+    entry = _copy_of(source, _new_entry(bucket, key, replace(headers, imported={})))
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, key, make, is_exclusive=condition is not None)
+
+
+def _copy_of(source: Entry, entry: Entry) -> Entry:
+    return replace(
+        entry,
+        etag=source.etag,
+        sha256=source.sha256,
+        size_bytes=source.size_bytes,
+        checksums=source.checksums,
+        checksum_type=source.checksum_type,
+        parts=source.parts,
+    )
+
+
+def decide_object(*, bucket: Bucket, source: Entry, author: str, check: Check) -> Entry:
+    """End a conflict: write the chosen value of a key again, over all others.
+
+    Args:
+        source: The chosen value; a delete deletes the key.
+        check: Called in the transaction; raises to refuse the write.
+
+    Raises:
+        NoSuchBucket, WriteIndeterminate: As in `copy_object`.
+    """
+
+    def make(current: Bucket) -> Entry:
+        check(current)
+        entry = _new_entry(current, source.key, source.headers, settles=Settlement(by=author))
+        if source.is_tombstone or source.is_delete_marker:
+            entry.is_delete_marker = bool(current.versioning)
+            entry.is_tombstone = not current.versioning
+        return _new_version(_copy_of(source, entry), None, current)
+
+    return _write(bucket, source.key, make)
+
+
+def commit_upload(
+    *, bucket: Bucket, entry: Entry, condition: Condition | None, end: Callable[[Entry], None]
+) -> Entry:
+    """Store the object of a completed upload, and carry it to the other nodes.
+
+    Args:
+        entry: The object's entry; the bodies of all its parts are here.
+        condition: As in `put_object`.
+        end: Called in the transaction with the stored entry; raises to refuse the write.
+
+    Raises:
+        NoSuchBucket: The bucket was deleted in the meantime.
+        WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
+    """
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, entry.key, make, also=end, is_exclusive=condition is not None)
+
+
+def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None) -> None:
+    """Store versions of one key in one transaction, with the version ids that they have.
+
+    Args:
+        inline: The small body of the first one.
+
+    Raises:
+        NoSuchBucket, WriteIndeterminate: As in `put_object`.
+    """
+    shard, node = clock_shards.shard_of(bucket.name, key), identity.load().node_id
+
+    def change() -> list[ReplicationEvent]:
+        rows.observe_clock(shard, 0)
+        current, events = current_bucket(bucket), list[ReplicationEvent]()
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
+        for entry in make(current):
+            stamp, position = rows.take_stamp(shard, clock.now_ms())
+            entry.row_id, entry.bucket_id = None, current.id
+            entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
+            stored = versions.write_entry(entry, stamp=stamp, inline=None if events else inline)
+            events.append(_log(stored, current, shard, position))
+        return events
+
+    for event in commit.run(change):
+        write_modes.complete(event, shard=shard, mode=bucket_consistency.write_mode(bucket))
+
+
+@dataclass(frozen=True, slots=True)
+class Deleted:
+    """The result of a delete.
+
+    Attributes:
+        version_id: The deleted version, or the new delete marker; None in a bucket without
+            versions.
+        is_delete_marker: Whether that version is, or was, a delete marker.
+    """
+
+    version_id: str | None = None
+    is_delete_marker: bool = False
+
+
+@dataclass(slots=True)
+class Delete:
+    """One delete; see `delete_object`."""
+
+    key: str
+    version_id: str | None = None
+    condition: Condition | None = None
+    imported: Mapping[str, str] | None = None
+    result: Deleted | Rs3gwError | None = None
+    is_missing: bool = False
+
+    def make(self, bucket: Bucket) -> Entry:
+        """Check the condition, and return the tombstone or delete marker."""
+        if bucket.writes_held_for:
+            raise WritesHeld(bucket.writes_held_for)
+        found = selectors.find_version(bucket, self.key, self.version_id)
+        self.is_missing = found is None
+        if self.condition is not None:
+            self.condition(found)
+        if bucket.history and self.version_id is not None:
+            past_versions.check_delete(bucket, self.key, self.version_id)
+        # Rules select a delete by what its object was like.
+        was = NO_HEADERS if found is None else found.headers
+        headers = ObjectHeaders.of(
+            owner=bucket.owner,
+            imported=self.imported or {},
+            content_type=was.content_type,
+            metadata=was.metadata,
+            tags=was.tags,
+        )
+        entry = _new_entry(bucket, self.key, headers, size_bytes=found.size_bytes if found else 0)
+        if self.version_id is None and bucket.versioning:
+            entry = _new_version(entry, None, bucket)
+            entry.is_delete_marker = True
+            self.result = Deleted(entry.version_id, is_delete_marker=True)
+        else:
+            entry.version_id, entry.is_tombstone = self.version_id or NULL_VERSION, True
+            was_marker = bool(self.version_id and found and found.is_delete_marker)
+            self.result = Deleted(self.version_id, was_marker)
+        return entry
+
+
+class _NothingToDeleteError(Exception):
+    """Rolls back a delete that needs no tombstone, so that it takes no number."""
+
+
+def delete_object(
+    *,
+    bucket: Bucket,
+    key: str,
+    version_id: str | None = None,
+    condition: Condition | None = None,
+    is_exclusive: bool = False,
+    imported: Mapping[str, str] | None = None,
+) -> Deleted:
+    """Delete a key, or one version of it.
+
+    Without a version id, a bucket with versions gets a delete marker. Otherwise a tombstone carries
+    the delete to the other nodes. A key that is unknown here gets one too if there are other nodes,
+    because the object may have been stored there and not have arrived yet.
+
+    Args:
+        version_id: The version; None for the key.
+        condition: Called in the transaction with the version that would be deleted or hidden, or
+            None; raises to refuse the delete.
+        is_exclusive: The condition compares with what the key holds. Where other members confirm
+            writes, nobody else may change the key meanwhile.
+        imported: For a delete that an import brings; see `ObjectHeaders`.
+
+    Raises:
+        NoSuchBucket: The bucket was deleted in the meantime.
+        KeyClaimed: Another conditional write of the key is under way.
+        WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
+    """
+    delete = Delete(key, version_id, condition, imported)
+    is_alone = not cluster_selectors.registered_peers()
+
+    def make(current: Bucket) -> Entry:
+        entry = delete.make(current)
+        if is_alone and delete.is_missing and _can_skip(current, [delete]):
+            raise _NothingToDeleteError
+        return entry
+
+    with suppress(_NothingToDeleteError):
+        _write(bucket, key, make, is_exclusive=is_exclusive)
+    assert isinstance(delete.result, Deleted)
+    return delete.result
+
+
+def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
+    """Commit about a hundred deletes together, and wait for the members once.
+
+    Each of them gets its `result`, which may be an error. None is exclusive.
+    """
+    mode = bucket_consistency.write_mode(bucket)
+    by_shard: dict[int, list[Delete]] = defaultdict(list)
+    for delete in () if cluster_selectors.registered_peers() else _can_skip(bucket, deletes):
+        delete.result = Deleted(delete.version_id)
+    for delete in deletes:
+        if delete.result is None:
+            by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
+    sent = []
+    for shard, some in by_shard.items():
+        for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
+            pushed = None if mode == ReplicationMode.ASYNCHRONOUS else write_modes.push(event, mode)
+            sent.append((delete, _Stored(bucket, shard, stored), event, pushed))
+    for delete, write, event, pushed in sent:
+        try:
+            write_modes.complete(
+                event, shard=write.shard, mode=mode, restamp=write.again, pushed=pushed
+            )
+        except Rs3gwError as error:
+            delete.result = error
+
+
+def _can_skip(bucket: Bucket, deletes: Sequence[Delete]) -> list[Delete]:
+    """Return the deletes that a lone node need not store, because it does not have their keys."""
+    if bucket.versioning:
+        return []
+    unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
+    # An import under way must not bring the object back.
+    if not unknown or bucket.name in importing_buckets():
+        return []
+    return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
+
+
+def _store_deletes(
+    bucket: Bucket, shard: int, deletes: Sequence[Delete]
+) -> list[tuple[Delete, Entry, ReplicationEvent]]:
+    rows.observe_clock(shard, 0)
+    current, done = current_bucket(bucket), []
+    for delete in deletes:
+        try:
+            entry, siblings = delete.make(current), rows.read_siblings(current.id, delete.key)
+        except Rs3gwError as error:
+            delete.result = error
+            continue
+        # A refused delete must not take a number: other nodes would wait for it.
+        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
+        done.append((delete, stored, _log(stored, current, shard, position)))
+    return done
+
+
+def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -> Entry:
+    return Entry(
+        **known,
+        bucket_id=bucket.id,
+        key=key,
+        headers=headers,
+        origin_node=identity.load().node_id,
+        origin_region=settings.RS3GW_REGION,
+    )
+
+
+def _new_version(entry: Entry, condition: Condition | None, bucket: Bucket) -> Entry:
+    """Check the condition of a write, and give its entry the version id that the bucket needs."""
+    if condition is not None:
+        condition(selectors.find_entry(bucket, entry.key))
+    entry.bucket_id = bucket.id
+    entry.version_id = ids.new_version_id() if bucket.versioning == "Enabled" else NULL_VERSION
+    return entry
+
+
+def current_bucket(bucket: Bucket) -> Bucket:
+    """Return a bucket as it is now, in the transaction that changes something in it."""
+    # The row may differ: two nodes may have created the bucket at the same time.
+    current = selectors.find_bucket(bucket.name)
+    if current is None or current.owner != bucket.owner:
+        raise NoSuchBucket(f"The bucket {bucket.name!r} does not exist.")
+    return current
+
+
+def _write(
+    bucket: Bucket,
+    key: str,
+    make: Make,
+    *,
+    inline: bytes | None = None,
+    also: Callable[[Entry], None] | None = None,
+    is_exclusive: bool = False,
+) -> Entry:
+    """Store an entry with its event, and carry it to the other nodes as the write mode asks.
+
+    Args:
+        inline: The small body, if the caller has it in memory.
+        also: Called in the transaction with the stored entry.
+        is_exclusive: `make` compares with what the key holds. Where other members confirm writes,
+            nobody else may change the key meanwhile.
+    """
+    mode = bucket_consistency.write_mode(bucket)
+    shard = clock_shards.shard_of(bucket.name, key)
+
+    def change() -> tuple[Entry, ReplicationEvent]:
+        stamp, position, siblings = rows.begin_write(bucket, key, shard)
+        current = current_bucket(bucket) if siblings is None else bucket
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
+        stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
+        if also is not None:
+            also(stored)
+        return stored, _log(stored, current, shard, position)
+
+    if mode == ReplicationMode.ASYNCHRONOUS:
+        stored, event = commit.run(change, then=worker_wakeup.ringer(shard))
+        request_ids.note_write(event.actor, event.seq)
+        return stored
+    with quorum_reads.claimed(bucket, key) if is_exclusive else nullcontext():
+        stored, event = commit.run(change)
+        write = _Stored(bucket, shard, stored)
+        # A write that beats one under a claim is concurrent with it, so their order is free.
+        restamp = None if is_exclusive else write.again
+        write_modes.complete(event, shard=shard, inline=inline, mode=mode, restamp=restamp)
+    return write.entry
+
+
+@dataclass(slots=True)
+class _Stored:
+    """A committed write that the members have not confirmed yet."""
+
+    bucket: Bucket
+    shard: int
+    entry: Entry
+
+    def again(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
+        """Store it once more, with a later time than what another node shows instead of it."""
+
+        def change() -> tuple[Entry, ReplicationEvent | None]:
+            rows.observe_clock(self.shard, newer.hlc)
+            current = current_bucket(self.bucket)
+            # A write whose writer had seen this version must not be undone.
+            if is_followed(rows.read_siblings(current.id, self.entry.key), dots):
+                return self.entry, None
+            stamp, position = rows.take_stamp(self.shard, clock.now_ms())
+            entry = replace(self.entry, bucket_id=current.id, row_id=None)
+            stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
+            return stored, _log(stored, current, self.shard, position)
+
+        self.entry, event = commit.run(change)
+        return event
+
+
+def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> ReplicationEvent:
+    """Write the event of a stored entry to the log, and return it."""
+    event = entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    if bucket.state == BucketState.DELETE_CONFLICT:
+        bucket_state.settle(bucket_state.base_name(bucket))
+    # The source of an exact import has sent the notifications of its versions.
+    if bucket.notification and MODIFIED_MS not in stored.headers.imported:
+        event = notification_hooks.attach(event, bucket)
+    event_log.append(event, shard=shard, position=position)
+    return event
+
+
+def set_attribute(
+    *,
+    bucket: Bucket,
+    key: str,
+    version_id: str | None,
+    name: str,
+    value: Callable[[Entry], Mapping[str, Any]],
+) -> Entry:
+    """Change the tags, the access list, the retention or the legal hold of a version.
+
+    Args:
+        version_id: The version; None for the newest.
+        name: One of `rs3gw.storage.core.attribute_merging.NAMES`.
+        value: Called in the transaction with the version; returns the new value, or raises.
+
+    Returns:
+        The changed version.
+
+    Raises:
+        NoSuchKey: It was deleted in the meantime.
+        NoSuchBucket, WriteIndeterminate: As in `put_object`.
+    """
+    shard = clock_shards.shard_of(bucket.name, key)
+
+    def change(above_hlc: int = 0) -> tuple[Entry, ReplicationEvent]:
+        rows.observe_clock(shard, above_hlc)
+        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        current = current_bucket(bucket)
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
+        entry = selectors.find_entry(current, key, version_id)
+        if entry is None:
+            raise NoSuchKey
+        attribute = Attribute(name, value(entry), stamp)
+        changed = replace(entry, headers=applied(entry.headers, [attribute]))
+        version_attributes.write(VersionDot(entry.actor, entry.seq), attribute)
+        event = attribute_event(
+            changed,
+            current,
+            attribute,
+            origin_node=identity.load().node_id,
+            origin_region=settings.RS3GW_REGION,
+            is_replica=AppliedActor.objects.filter(actor=entry.actor, is_remote=True).exists(),
+        )
+        if current.notification:
+            event = notification_hooks.attach(event, current)
+        event_log.append(event, shard=shard, position=position)
+        return changed, event
+
+    def again(newer: Newer, _: object) -> ReplicationEvent:
+        return commit.run(lambda: change(newer.hlc))[1]
+
+    entry, event = commit.run(change)
+    write_modes.complete(
+        event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=again
+    )
+    return entry

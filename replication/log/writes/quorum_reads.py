@@ -1,0 +1,263 @@
+"""Reads that ask a majority of the members, and conditional writes that lock a key at a majority.
+
+A majority has every confirmed write, so asking one finds it. Changes that are missing here are
+merged first. Changes that too few of the asked members have are sent to them before this node
+answers, so later readers see no less.
+
+Only one of two conditional writers can hold claims of a majority, so they decide one after the
+other. A claim is a lease of a few seconds in the memory of the node that granted it, which forgets
+it on a restart.
+"""
+
+import contextlib
+import hashlib
+import json
+import random
+import secrets
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+
+from cluster import selectors as cluster_selectors
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import call_many, start_calls
+from replication.log.core.envelope import Batch, decode_batch, encode_batch
+from replication.log.errors import KeyClaimed, ReadRefused
+from replication.log.member_endpoints import (
+    CLAIM_KEY,
+    MERGE_KEY,
+    READ_KEY,
+    RELEASE_KEY,
+    ClaimRequest,
+    KeyRequest,
+)
+from replication.log.receiving import backfill
+from replication.log.sending import link_breakers
+from replication.log.status.selectors import frontiers
+from replication.log.writes.session_tokens import is_met
+from rs3gw.common import clock, database, identity, process_state, shared_state
+from rs3gw.storage import rows
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+VERSIONS_MAX = 100
+CLAIM_WAIT_SECONDS_MAX = 3.0
+TOKEN_WAIT_SECONDS_MAX = 0.5
+TOKEN_POLL_SECONDS = 0.01
+_OF_KEY = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    "WHERE bucket_id = %s AND key = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
+)
+_NOTHING = Batch(sender_node="", sender_region="", cluster_id="")
+CLAIM_SECONDS = 15.0
+CLAIMS_MAX = 100_000
+# Returns whether the answers of these members are enough.
+Enough = Callable[[Collection[str]], bool]
+
+
+def entries_of(bucket: Bucket, key: str) -> list[Entry]:
+    """Return all versions of a key on this node, deletes too, the newest first."""
+    return rows.intact_entries(database.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
+
+
+def state_of(bucket: Bucket, key: str) -> Batch:
+    """Return all versions of a key on this node as a batch, the newest first."""
+    return backfill.batch_of(entries_of(bucket, key))
+
+
+def digest_of(batch: Batch) -> str:
+    """Return a digest that is equal on two nodes with the same versions of a key."""
+    versions = [
+        [event.actor, event.seq, event.version_id, event.payload.get("changes", [])]
+        for event in batch.events
+    ]
+    return hashlib.sha256(json.dumps(sorted(versions), sort_keys=True).encode()).hexdigest()[:32]
+
+
+def answer(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
+    """Answer what this node has of a key; b"" if the asking node has the same."""
+    batch = _NOTHING if bucket is None else state_of(bucket, key)
+    return b"" if digest_of(batch) == known_digest else encode_batch(batch)
+
+
+def _decode_answer(data: bytes) -> Batch | None:
+    return decode_batch(data) if data else None
+
+
+# None if the member has the same versions as this node.
+DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_answer)
+
+
+def question_about(bucket: Bucket, key: str) -> KeyRequest:
+    """Return the request that asks others for a key, unless they have the same as this node."""
+    digest = digest_of(state_of(bucket, key))
+    return {"bucket": bucket.name, "key": key, "digest": digest}
+
+
+def refresh(bucket: Bucket, key: str, *, is_enough: Enough | None = None) -> None:
+    """Bring this node up to date with what a majority of the members has of a key.
+
+    Args:
+        is_enough: Returns whether enough others have answered; None for a majority that includes
+            this node.
+
+    Raises:
+        ReadRefused: Too few members answer.
+    """
+    is_enough = is_enough or _is_majority
+    if is_enough({}):
+        return
+    request = question_about(bucket, key)
+    answers = call_many(_members(), DIFFERING_VERSIONS, request, until=is_enough).answers
+    if not is_enough(answers):
+        raise ReadRefused
+    differing = {node_id: batch for node_id, batch in answers.items() if batch is not None}
+    if not differing:
+        return
+    for batch in differing.values():
+        if batch.events:
+            backfill.join(batch)
+    _read_repair(bucket, key, differing)
+
+
+def _members() -> list[NodeInfo]:
+    return link_breakers.not_skipped(cluster_selectors.registered_peers())
+
+
+def _is_majority(answers: Collection[str]) -> bool:
+    """Return whether these members are a majority, with this node if it has a vote."""
+    own = [identity.load().node_id] if cluster_selectors.has_vote() else []
+    return cluster_selectors.electorate().is_reached([*own, *answers])
+
+
+def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> None:
+    """Send the asked members what they lack, before anybody reads it here."""
+    batch = state_of(bucket, key)
+    digest, data = digest_of(batch), encode_batch(batch)
+    lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
+    members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
+    confirmed = call_many(link_breakers.not_skipped(members), MERGE_KEY, data).answers
+    if len(confirmed) < len(members):
+        raise ReadRefused
+
+
+@contextlib.contextmanager
+def claimed(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
+    """Lock a key at a majority of the members, and bring this node up to date with them.
+
+    Args:
+        purpose: Claims of different purposes do not exclude each other; "" is that of conditional
+            writes.
+
+    Raises:
+        KeyClaimed: Somebody else holds the key for too long.
+        ReadRefused: Too few members answer.
+    """
+    token = secrets.token_hex(12)
+    # Names of buckets cannot contain "@".
+    scope = f"{bucket.name}@{purpose}" if purpose else str(bucket.name)
+    try:
+        _claim(scope, key, token)
+        refresh(bucket, key)
+        yield
+    finally:
+        _release(scope, key, token)
+
+
+def _claim(scope: str, key: str, token: str) -> None:
+    deadline = clock.monotonic() + CLAIM_WAIT_SECONDS_MAX
+    rng = random.Random()
+    for attempt in range(100):
+        answers = _ask_claim(scope, key, token)
+        electorate = cluster_selectors.electorate()
+        if electorate.is_reached(_granted(answers)):
+            return
+        if not electorate.is_reached(answers):
+            raise ReadRefused
+        _release(scope, key, token)
+        if clock.monotonic() > deadline:
+            break
+        # A random pause, so that two nodes with half of the claims each do not collide again.
+        clock.sleep(rng.uniform(0.002, 0.01) * min(2**attempt, 32))
+    raise KeyClaimed
+
+
+def _ask_claim(scope: str, key: str, token: str) -> dict[str, bool]:
+    """Ask all members for a claim; return which granted it, this node included."""
+    is_granted = claims.grant(scope, key, token, clock.monotonic())
+    own = {identity.load().node_id: is_granted}
+    electorate = cluster_selectors.electorate()
+    answers = call_many(
+        _members(),
+        CLAIM_KEY,
+        ClaimRequest(bucket=scope, key=key, token=token),
+        until=lambda answers: electorate.is_reached(_granted({**own, **answers})),
+    ).answers
+    return {**own, **answers}
+
+
+def _granted(answers: Mapping[str, bool]) -> list[str]:
+    return [node_id for node_id, is_granted in answers.items() if is_granted]
+
+
+def _release(scope: str, key: str, token: str) -> None:
+    claims.release(scope, key, token)
+    request = ClaimRequest(bucket=scope, key=key, token=token)
+    start_calls(RELEASE_KEY, [(node, request) for node in _members()])
+
+
+def wait_for(token: Mapping[int, int]) -> bool:
+    """Wait a moment for the changes of a session token; return whether they are applied here."""
+    deadline = clock.monotonic() + TOKEN_WAIT_SECONDS_MAX
+    while not is_met(token, frontiers()):
+        if clock.monotonic() > deadline:
+            return False
+        clock.sleep(TOKEN_POLL_SECONDS)
+    return True
+
+
+def find_elsewhere(bucket: Bucket, key: str) -> None:
+    """Ask every reachable member about a key that this node may not have yet."""
+    reachable = [node for node in cluster_selectors.routable() if not node.is_self]
+    with contextlib.suppress(ReadRefused, transport.PeerError):
+        refresh(bucket, key, is_enough=lambda answers: len(answers) >= len(reachable))
+
+
+@dataclass(frozen=True, slots=True)
+class _Claim:
+    token: str
+    expires_at: float
+
+
+class Claims:
+    def __init__(self) -> None:
+        self._claims: dict[tuple[str, str], _Claim] = {}
+        self._lock = threading.Lock()
+
+    def grant(self, bucket: str, key: str, token: str, now: float) -> bool:
+        """Grant or renew a claim for `CLAIM_SECONDS`, unless another token holds one."""
+        with self._lock:
+            claim = self._claims.get((bucket, key))
+            if claim is not None and claim.token != token and claim.expires_at > now:
+                return False
+            if len(self._claims) >= CLAIMS_MAX:
+                self._claims = {k: c for k, c in self._claims.items() if c.expires_at > now}
+            if len(self._claims) >= CLAIMS_MAX:
+                return False
+            self._claims[bucket, key] = _Claim(token, now + CLAIM_SECONDS)
+            return True
+
+    def release(self, bucket: str, key: str, token: str) -> None:
+        """End a claim, if this token holds it."""
+        with self._lock:
+            claim = self._claims.get((bucket, key))
+            if claim is not None and claim.token == token:
+                del self._claims[bucket, key]
+
+    def clear(self) -> None:
+        with self._lock:
+            self._claims.clear()
+
+
+claims = process_state.resettable(shared_state.in_supervisor(__name__, Claims()))

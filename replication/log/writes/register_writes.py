@@ -1,0 +1,57 @@
+"""Writes registers on this node and sends them to all others of the region."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log import event_log, registers
+from replication.log.sending.worker_wakeup import doorbell
+from replication.log.writes import write_modes
+from rs3gw.common import clock, hlc, identity
+from rs3gw.common.logs import request_ids
+from rs3gw.storage import commit, rows
+from rs3gw.storage.core.siblings import Stamp
+
+CONTROL_SHARD = 0
+
+
+def delete_register(*, scope: str, name: str, author: str = "") -> None:
+    put_register(scope=scope, name=name, value=None, author=author)
+
+
+def put_register(
+    *, scope: str, name: str, value: registers.Value, author: str = ""
+) -> ReplicationEvent:
+    """Set a register here at once, and return the event that sets it on the other nodes."""
+    write_modes.require_open()
+    kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
+
+    def change() -> ReplicationEvent:
+        stamp, position = rows.take_stamp(CONTROL_SHARD, clock.now_ms())
+        registers.write(scope, name, value, stamp=stamp, author=author)
+        payload = {"scope": scope, "name": name, "value": value, "author": author}
+        event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")
+        event_log.append(event, shard=CONTROL_SHARD, position=position)
+        return event
+
+    event = commit.run(change)
+    # Settings never wait for a quorum: an operator must be able to act while nodes are down.
+    doorbell.ring(CONTROL_SHARD)
+    return event
+
+
+def local_event(kind: EventKind, stamp: Stamp, payload: Mapping[str, object]) -> ReplicationEvent:
+    """Return the event of a change on this node, without bucket and key."""
+    return ReplicationEvent(
+        event_id=request_ids.new_event_id(),
+        actor=stamp.actor,
+        seq=stamp.seq,
+        hlc=stamp.hlc,
+        kind=kind,
+        origin_node=identity.load().node_id,
+        origin_region=settings.RS3GW_REGION,
+        payload=payload,
+        created_at_ms=hlc.physical_ms(stamp.hlc),
+    )

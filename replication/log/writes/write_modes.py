@@ -1,0 +1,260 @@
+"""Carries committed changes to the other nodes, and waits as long as the write mode asks."""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from datetime import timedelta
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.conf import default_write_mode
+from cluster.core.config import ClusterConfig, ReplicationMode
+from replication.core.events import ReplicationEvent
+from replication.log import event_log
+from replication.log.bodies import is_inline
+from replication.log.body_holders import taker_ids
+from replication.log.core.consistency_levels import AckTracker, acks_needed
+from replication.log.entries import event_bodies
+from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
+from replication.log.sending import link_breakers
+from replication.log.sending.worker_wakeup import doorbell
+from replication.log.status.selectors import replication_stats
+from replication.log.writes.quorum_writes import PendingWrite, pusher
+from rs3gw.common import clock, identity
+from rs3gw.common.logs import request_ids
+from rs3gw.storage.core.siblings import Dot, Newer
+
+BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
+RESTAMPS_MAX = 8
+MEMBERS_WAIT_SECONDS = 3.0
+
+Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
+
+
+@dataclass(frozen=True, slots=True)
+class EngineStats:
+    """The figures of `ReplicationEngine.get_stats`.
+
+    Attributes:
+        events_replicated: Events that other nodes have confirmed since this node was created.
+        events_pending: Events that some destination has not confirmed yet.
+        avg_replication_lag: Mean age of the oldest unconfirmed event of each lane.
+    """
+
+    events_replicated: int
+    events_pending: int
+    avg_replication_lag: timedelta
+
+
+def needed_acks(mode: ReplicationMode) -> int:
+    """Return how many members must have an entry, this node included."""
+    return acks_needed(mode, cluster_selectors.quorum_size())
+
+
+def require_open() -> None:
+    """Refuse changes on a node that was removed or has just started.
+
+    Raises:
+        WriteRefused: The message says what to do.
+    """
+    reason = cluster_selectors.closed_because()
+    if reason:
+        raise WriteRefused(reason)
+
+
+def _reachable() -> set[str]:
+    """Return the members that can be written to now, this node included."""
+    own = identity.load().node_id
+    return {
+        node.node_id
+        for node in cluster_selectors.routable()
+        if node.node_id == own or not link_breakers.is_skipped(node.node_id)
+    }
+
+
+def preflight(mode: ReplicationMode | None = None) -> None:
+    """Refuse a write that cannot be completed now, before its body is read.
+
+    Args:
+        mode: The write mode; None for the cluster's default.
+
+    Raises:
+        WriteRefused: Too few members can be reached, or this node does not take writes now.
+    """
+    now = cluster_selectors.snapshot()
+    if reason := now.closed_because:
+        raise WriteRefused(reason)
+    if now.is_copying:
+        raise WriteRefused(
+            "This node is joining and is still copying data from the others. "
+            f"{now.own.waits_because} Nothing was stored. Retry on another node."
+        )
+    mode = mode or default_write_mode()
+    if mode == ReplicationMode.ASYNCHRONOUS:
+        return
+    routable = _reachable()
+    electorate = cluster_selectors.electorate()
+    is_enough = electorate.is_reached(routable)
+    if len(routable) < needed_acks(mode) or not is_enough:
+        raise WriteRefused(
+            f"This write needs {needed_acks(mode)} nodes of the region, but only {len(routable)} "
+            "can be reached. Nothing was stored. Retry when the others are back."
+        )
+
+
+def complete(
+    event: ReplicationEvent,
+    *,
+    shard: int,
+    inline: bytes | None = None,
+    mode: ReplicationMode | None = None,
+    restamp: Restamp | None = None,
+    pushed: PendingWrite | None = None,
+) -> None:
+    """Carry a committed event to the other nodes; return when its write mode is satisfied.
+
+    Args:
+        event: The event as it stands in this node's log.
+        inline: Its small body, if the caller has it in memory.
+        mode: The write mode; None for the cluster's default.
+        restamp: Called if a member shows something newer. Writes the change again with a later time
+            and returns the new event, or None if somebody has already changed the key on top of it.
+            Without it, such a member counts as a confirmation.
+        pushed: What `push` returned, if the caller has sent several events before it waits.
+
+    Raises:
+        WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
+            deliver it.
+    """
+    mode = mode or default_write_mode()
+    request_ids.note_write(event.actor, event.seq)
+    waits = mode != ReplicationMode.ASYNCHRONOUS
+    if not waits or not cluster_selectors.registered_peers():
+        doorbell.ring(shard)
+        if waits and (needed := needed_acks(mode)) > 1:
+            raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
+        return
+    write = pushed or push(event, mode, inline=inline, can_be_overtaken=restamp is not None)
+    extra_seconds = event.body_size_bytes / BODY_BYTES_PER_SECOND_MIN
+    deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
+    for attempt in range(RESTAMPS_MAX + 1):
+        outcome = write.wait(max(0.0, deadline - clock.monotonic()))
+        if outcome != "overtaken" or attempt == RESTAMPS_MAX:
+            break
+        assert restamp is not None and write.newer is not None
+        again = restamp(write.newer, write.dots)
+        if again is None:
+            write.accept_newer()
+        else:
+            request_ids.note_write(again.actor, again.seq)
+            write = push(again, mode, inline=inline, former_dots=write.dots)
+    # Lanes to members have something to do only if a push has failed just now. A member whose link
+    # is open gets everything once it is back; until then, draining its lane would only take disk
+    # time from writers.
+    lagging = any(not link_breakers.is_avoided(node_id) for node_id in write.failed_members)
+    doorbell.ring(shard, regions_only=not lagging)
+    if outcome != "reached":
+        # Enough members may have the entry, but too few a copy of a large body.
+        short = next((one for one in write.trackers if one.state != "reached"), write.trackers[0])
+        raise WriteIndeterminate(
+            version_id=event.version_id, acked=short.acked_count, needed=short.needed
+        )
+
+
+def push(
+    event: ReplicationEvent,
+    mode: ReplicationMode,
+    *,
+    inline: bytes | None = None,
+    former_dots: Collection[Dot] = (),
+    can_be_overtaken: bool = True,
+) -> PendingWrite:
+    """Send a committed event to the members without waiting; `complete` waits for them."""
+    own = identity.load().node_id
+    peers = [node.node_id for node in cluster_selectors.registered_peers()]
+    trackers = [AckTracker(needed=needed_acks(mode), members=[own, *peers])]
+    takers = _body_takers(event)
+    write = PendingWrite(
+        event,
+        inline,
+        trackers + [_body_tracker(names, mode) for names in takers.values()],
+        takers=takers,
+        can_be_overtaken=can_be_overtaken,
+        dots=(*former_dots, (event.actor, event.seq)),
+        sent_at=clock.monotonic(),
+        counts_majorities=mode == ReplicationMode.QUORUM,
+    )
+    write.confirm(own)
+    write.consider([members for members, _ in cluster_selectors.electorate().sets()[1:]])
+    pusher.push(write, peers)
+    return write
+
+
+def wait_for_members(event: ReplicationEvent) -> None:
+    """Send a committed setting to each member that is up, and wait briefly until all have it.
+
+    A member that does not confirm it gets it from its lane.
+    """
+    writes = []
+    for node in cluster_selectors.routable():
+        if not node.is_self:
+            writes.append(PendingWrite(event, None, [AckTracker(needed=1, members=[node.node_id])]))
+            pusher.push(writes[-1], [node.node_id])
+    deadline = clock.monotonic() + MEMBERS_WAIT_SECONDS
+    for write in writes:
+        write.wait(max(0.0, deadline - clock.monotonic()))
+
+
+def _body_takers(event: ReplicationEvent) -> dict[str, list[str]]:
+    large = [sha256 for sha256, size_bytes in event_bodies(event) if not is_inline(size_bytes)]
+    reachable = _reachable() if large else set()
+    return {sha256: taker_ids(sha256, reachable) for sha256 in large}
+
+
+def _body_tracker(takers: list[str], mode: ReplicationMode) -> AckTracker:
+    """Return the tracker of a body's copies.
+
+    This node's copy counts even if placement chose others: it is kept until they have theirs.
+    """
+    needed = acks_needed(mode, max(1, len(takers)))
+    return AckTracker(needed=needed, members={identity.load().node_id, *takers})
+
+
+class ReplicationEngine:
+    """The specification's engine: takes an event, and returns when the write mode is satisfied."""
+
+    def __init__(self, config: ClusterConfig) -> None:
+        self.config = config
+
+    def replicate(self, event: ReplicationEvent) -> ReplicationEvent:
+        """Carry a stored change to the members, and wait as the write mode asks.
+
+        Args:
+            event: Kind, bucket and key of the change and, for an object, its entity tag.
+
+        Returns:
+            The event as it stands in the log.
+
+        Raises:
+            ControlError: The log has no such change.
+            WriteRefused: Too few members can be reached; nothing was sent.
+            WriteIndeterminate: Too few members confirmed the change in time.
+        """
+        stored = event_log.find(event)
+        if stored is None:
+            raise ControlError(
+                f"No stored change matches {event.kind} {event.bucket}/{event.key}. Make the "
+                "change through replication.log.writes.object_writes; the engine replicates "
+                "what is stored."
+            )
+        preflight(self.config.replication_mode)
+        complete(stored.event, shard=stored.shard, mode=self.config.replication_mode)
+        return stored.event
+
+    def get_stats(self) -> EngineStats:
+        stats = replication_stats()
+        return EngineStats(
+            events_replicated=stats.events_replicated,
+            events_pending=stats.events_pending,
+            avg_replication_lag=timedelta(seconds=stats.lag.average_seconds),
+        )

@@ -1,0 +1,1 @@
+"""Conflicts between concurrent writes: strategies, and decisions by an operator."""

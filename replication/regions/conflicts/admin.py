@@ -1,0 +1,277 @@
+"""Conflicts in the admin: the list, and the page on which one is decided."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from django import forms
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import get_object_or_404
+from django.urls import URLPattern, path, reverse
+from django.utils.safestring import SafeString
+from django.views.decorators.http import require_POST
+
+from replication.log.errors import ControlError
+from replication.log.writes.quorum_reads import entries_of
+from replication.regions.conflicts import resolving
+from replication.regions.tracing.core.trace_summary import summarise
+from replication.regions.tracing.key_trace import TraceQuery, trace
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import format_bytes, format_duration, parse_count
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.pages import respond
+from rs3gw.storage.conflicts import read_entry
+from rs3gw.storage.models import ConflictRecord, ConflictState
+
+TONES = {ConflictState.OPEN: "warn", ConflictState.AUTO: "off", ConflictState.RESOLVED: "ok"}
+BOTH = "both"
+# What readers see, by the strategy that decided.
+STRATEGIES = {
+    "last_write_wins": "the latest write",
+    "first_write_wins": "the earliest write",
+    "vector_clock_merge": "the latest write, with the metadata and tags of all",
+    "custom": "what the bucket's own rule prefers",
+}
+
+
+def _pairs(values: Mapping[str, str]) -> str:
+    return ", ".join(f"{name}={value}" for name, value in sorted(values.items()))
+
+
+# The compared properties: label, name in `describe_value`, and formatter.
+FACTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
+    ("Size", "size_bytes", format_bytes),
+    ("ETag", "etag", str),
+    ("Type", "content_type", str),
+    ("Metadata", "metadata", _pairs),
+    ("Tags", "tags", _pairs),
+)
+
+
+def sides(record: ConflictRecord) -> list[dict[str, Any]]:
+    """Return the writes of a conflict, the earliest first, with a `label` and their `facts`."""
+    writes = [resolving.describe_value(record, value) for value in record.values.all()]
+    regions = {write["region"] for write in writes}
+    origin = "region" if len(regions) == len(writes) else "node"
+    arrived = [write for write in writes if write["is_here"]]
+    for number, write in enumerate(writes, 1):
+        write["label"] = write[origin] or f"write {number}"
+        write["facts"] = [
+            {
+                "label": label,
+                "text": show(write[name]) or "none",
+                "differs": any(other[name] != write[name] for other in arrived),
+            }
+            for label, name, show in FACTS
+            if any(other[name] for other in arrived)
+        ]
+    return writes
+
+
+def heading(writes: Sequence[Mapping[str, Any]]) -> str:
+    if len(writes) < 2:
+        return "Concurrent writes of one object"
+    first, last = writes[0], writes[-1]
+    seconds = (last["written_at"] - first["written_at"]).total_seconds()
+    who = f"{first['label']} and {last['label']}" if len(writes) == 2 else f"{len(writes)} writers"
+    when = f"{format_duration(seconds)} apart" if seconds > 0 else "at the same time"
+    return f"{who} wrote this object {when}"
+
+
+def undoing_write(record: ConflictRecord) -> str:
+    """Return the name of the write that brought back what a decision had replaced; else ""."""
+    if record.state != ConflictState.RESOLVED or resolving.can_undo(record):
+        return ""
+    former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
+    before = read_entry(former) if former else None
+    now = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
+    if before is None or now is None:
+        return ""
+    is_back = (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
+    return f"{now.actor}.{now.seq}" if is_back else ""
+
+
+def places(record: ConflictRecord) -> list[dict[str, str]]:
+    """Return what each node and region serves now, by the names of the writes."""
+    try:
+        summary = summarise(trace(TraceQuery(bucket=record.bucket.name, key=record.key)))
+    except Rs3gwError as error:
+        return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
+    labels = {side["write"]: f"The version of {side['label']}" for side in sides(record)}
+    if record.settled_order:
+        _, actor, seq = record.settled_order
+        labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"
+    if undoing := undoing_write(record):
+        labels[undoing] = f"{labels[resolving.shown_write(record)]} (decision undone)"
+    rows = []
+    for place in (*summary.nodes, *summary.regions):
+        text, tone = place.state, place.tone
+        if place.served is not None:
+            name = "{}.{}".format(*place.served.dot)
+            text = labels.get(name, "Another write")
+            tone = "ok" if place.has_newest else "warn"
+        rows.append({"name": place.name, "text": text, "tone": tone})
+    return rows
+
+
+class KeepForm(forms.Form):
+    """Keeps `write`; with `similar`, other conflicts below `scope` are decided the same way."""
+
+    standing = forms.CharField(max_length=5, required=False)
+    write = forms.CharField(max_length=64)
+    others_to = forms.CharField(max_length=1024, strip=False, required=False)
+    similar = forms.BooleanField(required=False)
+    scope = forms.CharField(max_length=1024, strip=False, required=False)
+
+
+@admin.register(ConflictRecord)
+class ConflictRecordAdmin(ReadOnlyModelAdmin):
+    list_display = ["short_key", "bucket", "status", "chosen", "detected_at", "settled_by"]
+    list_display_links = ["short_key"]
+    list_filter = ["state", "is_standing", "strategy", "bucket"]
+    list_select_related = ["bucket"]
+    search_fields = ["key", "=bucket__name"]
+    search_help_text = "Search by key or exact bucket name"
+    ordering = ["-pk"]
+    actions = ["keep_shown"]
+
+    def has_decide_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("storage.change_conflictrecord")
+
+    def get_urls(self) -> list[URLPattern]:
+        wrap = self.admin_site.admin_view
+        return [
+            path("<int:pk>/keep/", wrap(require_POST(self.keep)), name="conflict-keep"),
+            path("<int:pk>/undo/", wrap(require_POST(self.undo)), name="conflict-undo"),
+            path("<int:pk>/served/", wrap(self.served), name="conflict-served"),
+            *super().get_urls(),
+        ]
+
+    @admin.display(description="Key", ordering="key")
+    def short_key(self, record: ConflictRecord) -> SafeString | str:
+        return long_text(record.key, 120)
+
+    @admin.display(description="State", ordering="state")
+    def status(self, record: ConflictRecord) -> SafeString:
+        if undoing_write(record):
+            return badge("Decision undone", "off")
+        return state_badge(record, "state", TONES)
+
+    @admin.display(description="Readers see", ordering="strategy")
+    def chosen(self, record: ConflictRecord) -> str:
+        return STRATEGIES.get(record.strategy, record.strategy)
+
+    def change_view(
+        self,
+        request: HttpRequest,
+        object_id: str,
+        form_url: str = "",
+        extra_context: dict[str, Any] | None = None,
+    ) -> HttpResponse:
+        """Show the writes side by side, what differs, and the decision."""
+        record = self._record(request, object_id)
+        writes = sides(record)
+        context: dict[str, Any] = {
+            "title": heading(writes),
+            "record": record,
+            "strategy": self.chosen(record),
+            "tone": TONES[ConflictState(record.state)],
+            "sides": writes,
+            "may_decide": self.has_decide_permission(request),
+            "can_undo": resolving.can_undo(record),
+            "is_undone": bool(undoing_write(record)),
+            "both": BOTH,
+        }
+        if context["may_decide"] and record.is_standing:
+            loser = next((side for side in writes if not side["is_shown"]), writes[0])
+            context |= {
+                "loser": loser,
+                "free_key": resolving.free_key(record.bucket, record.key, loser["label"]),
+                "similar": list(resolving.count_similar(record).items()),
+            }
+        may_read = request.user.has_perm("storage.change_objectversion")
+        context["may_read"] = may_read
+        if may_read and "text" in request.GET and len(writes) == 2:
+            values = list(record.values.select_related("record"))
+            context["texts"] = resolving.compare_texts(values[0], values[1])
+        return respond(request, "replication/conflict.html", context)
+
+    def _record(self, request: HttpRequest, pk: object) -> ConflictRecord:
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        rows = ConflictRecord.objects.select_related("bucket").prefetch_related("values__record")
+        return get_object_or_404(rows, pk=parse_count(str(pk)) or 0)
+
+    def served(self, request: HttpRequest, pk: int) -> HttpResponse:
+        """Show what every node and region serves now; the page loads this part afterwards."""
+        context = {"places": places(self._record(request, pk))}
+        return respond(request, "replication/served.html", context)
+
+    def keep(self, request: HttpRequest, pk: int) -> HttpResponse:
+        """Decide one conflict, and others like it if the form asks for that."""
+        return self._act(request, pk, self._keep)
+
+    def undo(self, request: HttpRequest, pk: int) -> HttpResponse:
+        return self._act(request, pk, self._undo)
+
+    def _act(self, request: HttpRequest, pk: int, action: Callable[..., None]) -> HttpResponse:
+        if not self.has_decide_permission(request):
+            raise PermissionDenied
+        record = self._record(request, pk)
+        try:
+            action(request, record)
+        except Rs3gwError as error:
+            messages.error(request, error.message)
+        return HttpResponseRedirect(reverse("admin:storage_conflictrecord_change", args=[pk]))
+
+    def _undo(self, request: HttpRequest, record: ConflictRecord) -> None:
+        resolving.undo_decision(record=record, author=request.user.get_username())
+        messages.success(request, "Readers now get the version that they got before the decision.")
+
+    def _keep(self, request: HttpRequest, record: ConflictRecord) -> None:
+        form, author = KeepForm(request.POST), request.user.get_username()
+        if not form.is_valid():
+            raise ControlError("Choose one of the versions; a key has 1 to 1024 bytes.")
+        data = form.cleaned_data
+        if data["standing"] != str(record.is_standing):
+            raise ControlError("Someone decided this conflict in the meantime. Check it again.")
+        is_both = data["write"] == BOTH
+        write = resolving.shown_write(record) if is_both else data["write"]
+        others_to = data["others_to"] if is_both else ""
+        if is_both and not others_to:
+            raise ControlError("Enter the key under which to keep the other version.")
+        rule = resolving.rule_of_choice(record, write) if data["similar"] else ""
+        value = resolving.find_value(record, write)
+        resolving.keep_value(record=record, value=value, others_to=others_to, author=author)
+        messages.success(request, "Decided. Every node will serve this version.")
+        if not rule:
+            return
+        result = resolving.settle_many(
+            bucket=record.bucket,
+            prefix=data["scope"],
+            rule=rule,
+            limit=resolving.MANY_MAX,
+            includes_decided=True,
+            keeps_others=is_both,
+            author=author,
+        )
+        more = (
+            " More conflicts remain: decide another one in the same way." if result.has_more else ""
+        )
+        messages.success(request, f"{result.done:,} more decided by the rule “{rule}”.{more}")
+        for key, reason in result.failed[:5]:
+            messages.error(request, f"{key}: {reason}")
+
+    @admin.action(description="Keep what readers see", permissions=["decide"])
+    def keep_shown(self, request: HttpRequest, queryset: QuerySet[ConflictRecord]) -> None:
+        done = 0
+        for record in queryset.filter(is_standing=True).select_related("bucket"):
+            try:
+                value = resolving.find_value(record, resolving.shown_write(record))
+                resolving.keep_value(record=record, value=value, author=request.user.get_username())
+                done += 1
+            except Rs3gwError as error:
+                messages.error(request, f"{record.key}: {error.message}")
+        messages.success(request, f"{done} settled.")

@@ -1,0 +1,1 @@
+"""Adds, pairs, tests and removes remote regions."""

@@ -1,0 +1,340 @@
+"""Remote regions in the admin: other rs3gw regions, and S3 endpoints of any provider."""
+
+from typing import Any
+
+from django import forms
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.urls import URLPattern, path, reverse
+from django.utils.html import format_html
+from django.utils.http import urlencode
+from django.utils.safestring import SafeString
+from django.views.decorators.http import require_POST
+
+from replication.core.region import is_node_address
+from replication.log.errors import ControlError
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions import share_agreements
+from replication.regions.connections import region_writes
+from replication.regions.connections.admin.connect_page import VERDICTS
+from replication.regions.connections.connecting import run_region_test, verdict_of
+from replication.regions.connections.region_writes import PAIRING_KEY_BYTES, new_pairing_key
+from replication.regions.core.region_checks import Verdict
+from replication.regions.core.shares import (
+    HOMED,
+    MEANINGS,
+    SHARED_SCOPE,
+    Share,
+    Standing,
+    check_shares,
+)
+from replication.regions.grants.admin import grants_table
+from replication.regions.openings.admin import incoming
+from replication.regions.sync_status.rule_states import states
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text, secret_page, table
+from rs3gw.storage.models import EndpointCapabilities
+
+COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
+PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
+S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
+GRANTS = ("Accounts that may replicate to it through S3", {"fields": ["grants"]})
+STANDINGS = {
+    Standing.IN_EFFECT: ("In effect", "ok"),
+    Standing.NAME_TAKEN: ("Name taken", "warn"),
+    Standing.LEADS_HERE: ("Applies elsewhere", "off"),
+    Standing.NO_REGION: ("Region not known", "warn"),
+    Standing.OTHER_REGION: ("Another region", "warn"),
+    Standing.CANNOT_WORK: ("Cannot work here", "warn"),
+}
+
+
+class EndpointsField(forms.CharField):
+    """Addresses, one a line."""
+
+    widget = forms.Textarea(attrs={"rows": 4, "spellcheck": "false"})
+
+    def prepare_value(self, value: Any) -> Any:
+        return "\n".join(value) if isinstance(value, list) else value
+
+    def has_changed(self, initial: Any, data: Any) -> bool:
+        return super().has_changed(self.prepare_value(initial), data)
+
+    def clean(self, value: Any) -> Any:
+        return str(super().clean(value)).split()
+
+
+class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
+    endpoints = EndpointsField(
+        help_text=(
+            "One per line. For another rs3gw region, enter the cluster addresses of its nodes, "
+            "such as http://10.0.0.5:9001. For an S3 endpoint, enter its URL, such as "
+            "https://s3.example.com."
+        )
+    )
+    pairing_key = forms.CharField(
+        required=False,
+        min_length=PAIRING_KEY_BYTES,
+        max_length=512,
+        widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
+        help_text=(
+            "The secret that both regions share. For a new region, leave it empty to generate a "
+            "key, or paste the key that the other region shows. When you edit a region, leave it "
+            "empty to keep the current key."
+        ),
+    )
+
+    # Not a check box: a form that leaves it out must not turn it off.
+    has_same_accounts = forms.TypedChoiceField(
+        label="Accounts with the same name",
+        required=False,
+        choices=[(True, "are the same accounts"), (False, "are different accounts")],
+        coerce=lambda text: text == "True",
+        empty_value=None,
+        help_text=(
+            "The same: an account there may copy into new buckets here, and into the buckets of "
+            "its name. Different: that region may write only to buckets that are opened to it, "
+            "and to the copies that it has already made."
+        ),
+    )
+
+    access_key = forms.CharField(
+        required=False,
+        max_length=128,
+        widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
+        help_text="Leave both keys empty to keep the stored keys.",
+    )
+    secret_key = forms.CharField(
+        required=False,
+        max_length=512,
+        widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
+    )
+    shares = forms.MultipleChoiceField(
+        required=False,
+        choices=[(share.value, share.capitalize()) for share in Share],
+        widget=forms.CheckboxSelectMultiple,
+        label="This region shares",
+        help_text=(
+            " ".join(f"{share.capitalize()}: {meaning}." for share, meaning in MEANINGS.items())
+            + (
+                " A setting is shared as long as both regions select it; when sharing ends, each "
+                "keeps a copy. Connections to other rs3gw regions cannot be shared, because a "
+                "pairing key belongs to two regions."
+            )
+        ),
+    )
+
+    class Meta:
+        model = ReplicationRegion
+        fields = [*COMMON_FIELDS, *PAIRING_FIELDS, *S3_FIELDS, "shares"]
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        for name in ("kind", "addressing"):
+            if name in self.fields:
+                self.fields[name].required = False
+        if "shares" in self.fields and self.instance.pk:
+            self.initial["shares"] = share_agreements.sharing_with(self.instance.name).shares
+
+    def clean_shares(self) -> list[str]:
+        """Check that the chosen settings include those that they depend on."""
+        shares: list[str] = self.cleaned_data["shares"]
+        try:
+            check_shares(shares)
+        except ValueError as error:
+            raise forms.ValidationError(str(error)) from None
+        return shares
+
+    def clean(self) -> dict[str, Any]:
+        """Check that a region of nodes has addresses of nodes; the service checks URLs of S3."""
+        cleaned: dict[str, Any] = super().clean() or self.cleaned_data
+        kind = cleaned.get("kind") or self.instance.kind
+        for line in cleaned.get("endpoints", []):
+            if kind != RegionKind.S3 and not is_node_address(line):
+                self.add_error(
+                    "endpoints",
+                    f"{line} is not an address. Write host:port or http://host:port, one per line.",
+                )
+        return cleaned
+
+
+@admin.register(ReplicationRegion)
+class ReplicationRegionAdmin(ServiceModelAdmin):
+    list_title = "regions"
+    form = RegionForm
+    delete_confirmation_template = "replication/remove_region.html"
+    list_display = ["name", "label", "kind", "status", "tested", "addresses", "priority"]
+    list_filter = ["is_enabled", "kind"]
+    list_select_related = ["last_test"]
+    search_fields = ["name", "label"]
+    search_help_text = "Search by name or label"
+
+    @admin.display(description="State", ordering="is_enabled")
+    def status(self, region: ReplicationRegion) -> SafeString:
+        if not region.sealed_pairing_key and not region.sealed_credentials:
+            return badge("Incomplete: no pairing key yet", "warn")
+        if not region.is_enabled:
+            return badge("Paused", "info")
+        enabled = badge("Enabled", "ok")
+        return format_html("{} shared by {}", enabled, region.home) if region.home else enabled
+
+    @admin.display(description="Endpoints")
+    def addresses(self, region: ReplicationRegion) -> SafeString | str:
+        return long_text(", ".join(region.endpoints))
+
+    @admin.display(description="Connection")
+    def tested(self, region: ReplicationRegion) -> SafeString | str:
+        test = getattr(region, "last_test", None)
+        if test is None:
+            return "not tested from this node"
+        moment = f"{test.tested_at:%Y-%m-%d %H:%M} UTC"
+        return format_html("{} {}", badge(*VERDICTS[verdict_of(test)]), moment)
+
+    @admin.display(description="Limits of the endpoint")
+    def limits(self, region: ReplicationRegion) -> SafeString:
+        stored = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
+        rows = [
+            (row.endpoint, sentence, f"{row.found_at:%Y-%m-%d %H:%M} UTC")
+            for row in stored.order_by("endpoint")
+            for sentence in row.capabilities().limits()
+        ]
+        nothing = "None known. The connection test finds out what the endpoint can do."
+        return table(["Endpoint", "How replication adapts", "Found out"], rows, nothing)
+
+    @admin.display(description="What was found")
+    def checks(self, region: ReplicationRegion) -> SafeString:
+        test = getattr(region, "last_test", None)
+        rows = [
+            (
+                badge(*VERDICTS[Verdict(check["verdict"])]),
+                check["title"],
+                long_text(check["found"], 400),
+                long_text(f"{check['meaning']} {check['advice']}".strip(), 400),
+            )
+            for check in (test.checks if test else [])
+        ]
+        return table(["Outcome", "What was tried", "Found", "What it means"], rows, "Nothing yet.")
+
+    @admin.display(description="The other region shares")
+    def their_shares(self, region: ReplicationRegion) -> str:
+        return ", ".join(share_agreements.sharing_with(region.name).their_shares) or "nothing yet"
+
+    @admin.display(description="Received from that region")
+    def received(self, region: ReplicationRegion) -> SafeString:
+        rows = [
+            (
+                HOMED[each.offer.share].capitalize(),
+                each.offer.name,
+                badge(*STANDINGS[each.standing]),
+                long_text(each.reason, 400),
+            )
+            for each in share_agreements.sharing_with(region.name).received
+        ]
+        return table(["What", "Name", "Here", "Why, and what to do"], rows, "Nothing.")
+
+    @admin.display(description="Grants")
+    def grants(self, region: ReplicationRegion) -> SafeString:
+        return grants_table("region", region.name)
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
+        shown = ["limits", "tested", "checks", "their_shares", "received", "grants"]
+        return [*shown, *(["name", "kind", "home"] if obj else [])]
+
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
+        """Show only the fields for this kind of region."""
+        common = (None, {"fields": [*COMMON_FIELDS, "home"] if obj and obj.home else COMMON_FIELDS})
+        pairing = ("Another rs3gw region", {"fields": PAIRING_FIELDS})
+        s3 = ("An S3 endpoint", {"fields": S3_FIELDS})
+        test_title = "Connection test from this node"
+        if obj is None:
+            return [common, pairing, s3]
+        if obj.kind == RegionKind.S3:
+            return [common, s3, GRANTS, (test_title, {"fields": ["limits", "tested", "checks"]})]
+        sharing = ("What both regions share", {"fields": ["shares", "their_shares", "received"]})
+        return [common, pairing, sharing, GRANTS, (test_title, {"fields": ["tested", "checks"]})]
+
+    def render_change_form(
+        self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
+    ) -> HttpResponse:
+        """Add what this region refuses from a paired one, and has opened to it."""
+        region = kwargs.get("obj")
+        if region is not None and region.kind == RegionKind.RS3GW:
+            context["incoming"] = incoming(region=region.name)
+        return super().render_change_form(request, context, *args, **kwargs)
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(require_POST(self.test_view))
+        name = "replication_replicationregion_test"
+        return [path("<int:region_id>/test/", view, name=name), *super().get_urls()]
+
+    def test_view(self, request: HttpRequest, region_id: int) -> HttpResponse:
+        """Test a region's connection and show what was found on its page."""
+        region = self.get_object(request, str(region_id))
+        if region is None or not self.has_change_permission(request, region):
+            raise PermissionDenied
+        verdict = verdict_of(run_region_test(region, author=request.user.get_username()))
+        notify = messages.success if verdict is Verdict.OK else messages.warning
+        notify(request, f"The connection to {region.name} was tested; see the end of this page.")
+        return redirect("admin:replication_replicationregion_change", region_id)
+
+    def history_view(
+        self, request: HttpRequest, object_id: str, extra_context: Any = None
+    ) -> HttpResponse:
+        """Redirect to the register's history, which has the changes of all nodes."""
+        region = self.get_object(request, object_id)
+        url = reverse("admin:replication_registerrevision_changelist")
+        query = {"scope": SHARED_SCOPE if region and region.home else "region", "q": region or ""}
+        return redirect(f"{url}?{urlencode(query)}")
+
+    def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        values = form.cleaned_data | forms.model_to_dict(obj)
+        author, is_s3 = request.user.get_username(), obj.kind == RegionKind.S3
+        if not (is_s3 or values.get("pairing_key") or (change and obj.sealed_pairing_key)):
+            values["pairing_key"] = request.new_pairing_key = new_pairing_key()  # type: ignore[attr-defined]
+        saved = region_writes.save_region_form(values, author=author)
+        self.adopt(obj, saved)
+        if not is_s3 and "shares" in form.changed_data:
+            shares = form.cleaned_data["shares"]
+            if problem := share_agreements.share_with_region(saved, shares, author=author):
+                messages.warning(request, problem)
+
+    def response_add(
+        self, request: HttpRequest, obj: Any, post_url_continue: str | None = None
+    ) -> HttpResponse:
+        return self._key_page(request, obj) or super().response_add(request, obj, post_url_continue)
+
+    def response_change(self, request: HttpRequest, obj: Any) -> HttpResponse:
+        return self._key_page(request, obj) or super().response_change(request, obj)
+
+    def _key_page(self, request: HttpRequest, region: ReplicationRegion) -> HttpResponse | None:
+        key = getattr(request, "new_pairing_key", None)
+        if key is None:
+            return None
+        context = {
+            "title": f"Pairing key for {region.name}",
+            "intro": (
+                f"Saved the region {region.name}. In that region, add a region with this region's "
+                "name and enter this key: both sides need the same key."
+            ),
+            "values": [("Pairing key", key)],
+            "continue_url": reverse("admin:replication_replicationregion_changelist"),
+        }
+        return secret_page(request, self.admin_site, context)
+
+    def delete_view(
+        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """List the region's rules and their backlogs on the confirmation page."""
+        region_id = int(object_id) if object_id.isdecimal() else 0
+        rules = BucketReplicationConfig.objects.filter(region_id=region_id).select_related("region")
+        by_id = states(rules) if rules else {}
+        rows = [(rule, by_id[rule.pk]) for rule in rules]
+        return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})
+
+    def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        rules = request.POST.getlist("rules")
+        if rules and request.POST.get("name", "") != obj.name:
+            raise ControlError(f"Type {obj.name} to remove it with its rules. Nothing was removed.")
+        region_writes.delete_region(region=obj, rules=rules, author=request.user.get_username())
+        self.log_deleted(request, obj)

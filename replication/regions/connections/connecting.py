@@ -1,0 +1,258 @@
+"""Tests the connection to a region, and adds a region that was tested."""
+
+import contextlib
+import json
+import secrets
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from email.utils import parsedate_to_datetime
+from functools import partial
+from http import HTTPStatus
+
+from django.conf import settings
+
+from cluster import transport as cluster_transport
+from cluster.rpc import call, call_with_headers
+from cluster.rpc.membership_endpoints import PING
+from replication.core.rules import by_rank
+from replication.log.sending import link_breakers
+from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
+from replication.regions import pairing_keys
+from replication.regions.connections import pairing
+from replication.regions.connections.region_writes import (
+    S3Options,
+    check_new_s3_region,
+    save_s3_region,
+)
+from replication.regions.core.pairing_tokens import PairingToken
+from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
+from replication.regions.region_endpoints import CHECK_INVITATION, INVITE_SCOPE
+from replication.regions.region_rows import CREDENTIALS
+from replication.regions.rules import destination_checks
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.errors import SealError
+
+BUCKETS_MAX = 3
+TIMEOUT_SECONDS = 10.0
+DRAFT_PURPOSE = "region-draft"
+
+
+def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTest:
+    """Test a region and save the result; takes up to a few minutes, and removes its objects."""
+    if region.kind == RegionKind.S3:
+        rows = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
+        rules = by_rank(row.to_rule() for row in rows.select_related("region"))
+        buckets = list(dict.fromkeys(rule.target_bucket for rule in rules))
+        checks = _check_s3(region, buckets[:BUCKETS_MAX])
+    else:
+        checks = _check_nodes(region)
+        if any(check.name == "endpoint" and check.verdict is Verdict.OK for check in checks):
+            checks += destination_checks.of_region(region.name)
+    test = _save_test(region, [check.to_json() for check in checks], author=author)
+    if verdict_of(test) is not Verdict.FAILED:
+        link_breakers.probe_soon(link_breakers.of_region(region.name))
+    return test
+
+
+def _save_test(
+    region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str
+) -> RegionTest:
+    """Save the checks of a test for the region's page."""
+    test, _ = RegionTest.objects.update_or_create(
+        region=region,
+        defaults={"tested_at": clock.utcnow(), "asked_by": author, "checks": list(checks)},
+    )
+    return test
+
+
+def verdict_of(test: RegionTest) -> Verdict:
+    """Return the worst verdict of a test's checks."""
+    return worst(check["verdict"] for check in test.checks)
+
+
+def _check_s3(region: ReplicationRegion, bucket_names: list[str]) -> list[Check]:
+    # As in `replication.regions.sending.region_routes`: the client library is large.
+    from replication.regions.s3_endpoints import connection_test, endpoint_connection
+
+    return connection_test.check_region(
+        endpoint_connection.accesses_of(region, timeout_seconds=TIMEOUT_SECONDS),
+        bucket_names or [f"{connection_test.CANARY_KEY}-{secrets.token_hex(6)}"],
+        creates_buckets=region.creates_buckets,
+    )
+
+
+def _check_nodes(region: ReplicationRegion) -> list[Check]:
+    secret = pairing_keys.signing_secret(region.name)
+    if not secret:
+        failed = Check(
+            name="pairing",
+            title="Pairing key",
+            verdict=Verdict.FAILED,
+            found="this region has none yet",
+            meaning="Nothing is sent there.",
+            advice="Enter the pairing key that the other region shows.",
+        )
+        return [failed]
+    return [
+        check for address in region.endpoints for check in _check_node(region.name, address, secret)
+    ]
+
+
+def _check_node(name: str, address: str, secret: str) -> list[Check]:
+    scope = f"pair:{settings.RS3GW_REGION}"
+    client = cluster_transport.PeerClient(address, scope=scope, secret=secret)
+    result = partial(Check, name="endpoint", title=f"Endpoint {address}")
+    started = clock.monotonic()
+    try:
+        _, headers = call_with_headers(client, PING, None)
+    except cluster_transport.PeerRefused as error:
+        failed = result(
+            name="pairing",
+            verdict=Verdict.FAILED,
+            found=error.message,
+            meaning="The other region answers, but refuses this region's requests.",
+            advice=f"Add a region named {settings.RS3GW_REGION} there, with the pairing key that "
+            f"{name} has here, and compare the clocks.",
+        )
+        return [failed]
+    except cluster_transport.PeerError as error:
+        failed = result(
+            verdict=Verdict.FAILED,
+            found=error.message,
+            meaning="Nothing is sent through this endpoint.",
+            advice=(
+                "Enter the cluster port of a node in that region, and open the port in the "
+                "firewall."
+            ),
+        )
+        return [failed]
+    took_ms = (clock.monotonic() - started) * 1000
+    ahead_seconds = None
+    with contextlib.suppress(ValueError, TypeError):
+        date = parsedate_to_datetime(str(headers["Date"]))
+        ahead_seconds = date.timestamp() - clock.now()
+    found = f"answers in {took_ms:.0f} ms and shares the pairing key"
+    return [result(verdict=Verdict.OK, found=found), clock_check(ahead_seconds, address)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RegionDraft:
+    """The input of the form that adds a region.
+
+    Attributes:
+        kind: `rs3gw`, which needs a pairing `token`, or `s3`, which needs the other fields.
+        bucket: A bucket to test with; "" creates one if that is allowed.
+        checks: The results of its last test, as JSON.
+    """
+
+    kind: str = RegionKind.RS3GW.value
+    token: str = field(default="", repr=False)
+    name: str = ""
+    endpoints: tuple[str, ...] = ()
+    options: S3Options = S3Options()
+    bucket: str = ""
+    checks: tuple[dict[str, str], ...] = field(default=(), compare=False)
+
+    def seal(self) -> str:
+        """Encrypt the draft, so that a hidden form field can carry it."""
+        return secretbox.seal(json.dumps(asdict(self)).encode(), purpose=DRAFT_PURPOSE)
+
+
+def open_draft(sealed: str) -> RegionDraft | None:
+    """Return the draft that `seal` wrote, None for any other text."""
+    try:
+        values = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
+        lists = {name: tuple(values[name]) for name in ("endpoints", "checks")}
+    except (SealError, ValueError, KeyError):
+        return None
+    return RegionDraft(**{**values, **lists, "options": S3Options(**values["options"])})
+
+
+def try_region(draft: RegionDraft) -> list[Check]:
+    """Test a region before it is saved; this removes its objects and does not use up a token.
+
+    Raises:
+        ControlError: The input is invalid.
+    """
+    if draft.kind != RegionKind.S3:
+        return _check_invitation(pairing.read_token(draft.token))
+    check_new_s3_region(draft.name, draft.endpoints, draft.options)
+    keys = json.dumps((draft.options.access_key, draft.options.secret_key))
+    region = ReplicationRegion(
+        name=draft.name,
+        kind=RegionKind.S3,
+        endpoints=list(draft.endpoints),
+        sealed_credentials=secretbox.seal(keys.encode(), purpose=CREDENTIALS),
+        signing_region=draft.options.signing_region,
+        addressing=draft.options.addressing,
+        creates_buckets=draft.options.creates_buckets,
+    )
+    return _check_s3(region, [draft.bucket] if draft.bucket else [])
+
+
+def _check_invitation(token: PairingToken) -> list[Check]:
+    """Check a token without using it up, and then the other nodes of its region."""
+    result = partial(Check, name="invitation", title=f"Invitation of {token.region}")
+    try:
+        answer = call(pairing.inviter_of(token), CHECK_INVITATION, None)
+    except cluster_transport.PeerRefused as error:
+        used = "it refuses the token, which was used or has expired"
+        failed = result(
+            verdict=Verdict.FAILED,
+            found=used if error.status == HTTPStatus.UNAUTHORIZED else error.message,
+            meaning="The regions cannot be paired with this token.",
+            advice=f"Create a new token in {token.region}, and compare the clocks of both regions.",
+        )
+        return [failed]
+    except cluster_transport.PeerError as error:
+        failed = result(
+            verdict=Verdict.FAILED,
+            found=error.message,
+            meaning="This node cannot reach the node that created the token.",
+            advice=(
+                "Open that node's cluster port in the firewall, or create the token on another "
+                "node."
+            ),
+        )
+        return [failed]
+    others = [one for one in answer["endpoints"] if one != token.endpoint]
+    valid = result(verdict=Verdict.OK, found=f"{token.endpoint} answers, and the token is valid")
+    return [valid, *map(_check_reachable, others)]
+
+
+def _check_reachable(address: str) -> Check:
+    result = partial(Check, name="endpoint", title=f"Endpoint {address}")
+    try:
+        # A refusal is an answer too.
+        with contextlib.suppress(cluster_transport.PeerRefused):
+            client = cluster_transport.PeerClient(address, scope=INVITE_SCOPE, secret=INVITE_SCOPE)
+            call(client, CHECK_INVITATION, None)
+    except cluster_transport.PeerError as error:
+        return result(
+            verdict=Verdict.WARNING,
+            found=error.message,
+            meaning="Replication uses only the other endpoints.",
+            advice=(
+                "Open this endpoint's port in the firewall, so that replication continues if a "
+                "node there fails."
+            ),
+        )
+    return result(verdict=Verdict.OK, found="answers")
+
+
+def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
+    """Save a region, even if its test failed.
+
+    Raises:
+        ControlError: The input is invalid, or the other region refuses the pairing.
+    """
+    if draft.kind != RegionKind.S3:
+        return pairing.join_region(draft.token, author=author)
+    check_new_s3_region(draft.name, draft.endpoints, draft.options)
+    region = save_s3_region(
+        name=draft.name, endpoints=draft.endpoints, options=draft.options, author=author
+    )
+    if draft.checks:
+        _save_test(region, draft.checks, author=author)
+    return region

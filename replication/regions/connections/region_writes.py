@@ -1,0 +1,257 @@
+"""Saves and deletes remote regions, for all nodes of this region."""
+
+import json
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from django.conf import settings
+
+from replication.log import registers
+from replication.log.errors import ControlError
+from replication.log.status import selectors
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.models import (
+    Addressing,
+    BucketReplicationConfig,
+    RegionKind,
+    ReplicationRegion,
+    StorageClass,
+)
+from replication.regions import grant_rows, share_agreements
+from replication.regions.core.shares import (
+    ENDPOINT,
+    ENDPOINTS_MAX,
+    REGION_SCOPE,
+    SIGNING_REGION,
+    Share,
+    register_of,
+)
+from replication.regions.openings import services as openings
+from replication.regions.pauses import region_pauses
+from replication.regions.refusals import services as refusals
+from replication.regions.region_rows import CREDENTIALS, credentials_of
+from replication.regions.rules.rule_writes import bucket_status, delete_rule
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
+
+PAIRING_KEY_BYTES = 32
+_REGION_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
+
+
+def new_pairing_key() -> str:
+    return secrets.token_urlsafe(PAIRING_KEY_BYTES)
+
+
+def save_region(  # noqa: PLR0913  (the fields of a region's form)
+    *,
+    name: str,
+    endpoints: Sequence[str],
+    label: str = "",
+    priority: int = 1,
+    pairing_key: str | None = None,
+    has_same_accounts: bool | None = None,
+    is_enabled: bool = True,
+    author: str = "",
+) -> ReplicationRegion:
+    """Create or change a remote region of rs3gw nodes.
+
+    Args:
+        endpoints: Cluster addresses of its nodes, `host:port` or `http(s)://host:port`.
+        priority: 1 or more; lower goes first.
+        pairing_key: The secret of both regions; None keeps the stored one.
+        has_same_accounts: Whether accounts of the same name there are the same accounts; None
+            keeps the setting, and means yes for a new region.
+
+    Raises:
+        ControlError: The name is this region's own, or endpoints or key are missing.
+    """
+    if name == settings.RS3GW_REGION:
+        raise ControlError(f"{name} is this node's own region; name the other one.")
+    if not endpoints:
+        raise ControlError("Give at least one endpoint: the cluster address of a node there.")
+    current = ReplicationRegion.objects.filter(name=name).first()
+    if current is not None and current.kind == RegionKind.S3:
+        raise ControlError(f"{name} is an S3 endpoint; choose another name.")
+    if pairing_key is not None:
+        if len(pairing_key) < PAIRING_KEY_BYTES:
+            raise ControlError(f"A pairing key has at least {PAIRING_KEY_BYTES} characters.")
+        key = pairing_key.encode()
+    elif current is not None and current.sealed_pairing_key:
+        key = secretbox.unseal(current.sealed_pairing_key, purpose="pairing")
+    else:
+        raise ControlError("A new region needs a pairing key: the same one on both sides.")
+    had_same_accounts = current is None or current.has_same_accounts
+    if has_same_accounts is False and had_same_accounts:
+        openings.require_gate_on_all_nodes()
+    if current is None or not current.sealed_pairing_key:
+        # A node of an older release may have removed a former region of this name.
+        openings.close_all(name, author=author)
+    value = {
+        "label": label,
+        "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,
+        "endpoints": list(endpoints),
+        "priority": priority,
+        "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
+        **region_pauses.state(current, is_enabled=is_enabled, author=author),
+    }
+    put_register(scope=REGION_SCOPE, name=name, value=value, author=author)
+    return ReplicationRegion.objects.get(name=name)
+
+
+def delete_region(
+    *, region: ReplicationRegion, rules: Sequence[str] = (), author: str = ""
+) -> None:
+    """Remove a remote region with the named rules, and those of deleted buckets; copies stay.
+
+    A shared S3 region is also removed in the paired region.
+
+    Raises:
+        ControlError: Another rule, an import or a storage class uses it; nothing was removed.
+    """
+    if tier := StorageClass.objects.filter(endpoint=region.name).first():
+        raise ControlError(
+            f"The storage class {tier} keeps its objects at {region}. Remove that class first."
+        )
+    if buckets := selectors.importing_buckets(region.name):
+        raise ControlError(
+            f"{', '.join(sorted(buckets))} is being imported from {region}. Finish the import "
+            "first."
+        )
+    rows = BucketReplicationConfig.objects.filter(region=region)
+    unnamed = rows.exclude(name__in=rules)
+    if others := [rule.name for rule in unnamed if not bucket_status(rule).is_lost][:5]:
+        raise ControlError(f"These rules still copy to {region}: {', '.join(others)}.")
+    for rule in rows:
+        delete_rule(rule=rule, author=author)
+    if region.kind == RegionKind.RS3GW:
+        share_agreements.leave(region.name, author=author)
+        openings.close_all(region.name, author=author)
+        refusals.dismiss_all(region.name, author=author)
+    grant_rows.end(region=region.name)
+    grant_rows.send(author=author)
+    scope, name = register_of(Share.REGIONS, region.name, region.home)
+    delete_register(scope=scope, name=name, author=author)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class S3Options:
+    """How to connect to an S3 endpoint. Empty keys keep the stored ones."""
+
+    access_key: str = field(default="", repr=False)
+    secret_key: str = field(default="", repr=False)
+    signing_region: str = "us-east-1"
+    addressing: str = Addressing.PATH.value
+    creates_buckets: bool = True
+
+    @classmethod
+    def among(cls, values: Mapping[str, Any]) -> "S3Options":
+        """Return the options among the values of a form."""
+        return cls(**{name: values[name] for name in cls.__slots__ if name in values})
+
+
+def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
+    *,
+    name: str,
+    endpoints: Sequence[str],
+    options: S3Options,
+    label: str = "",
+    priority: int = 1,
+    is_enabled: bool = True,
+    author: str = "",
+) -> ReplicationRegion:
+    """Create or change an S3 region, also in a paired region that shares it.
+
+    Args:
+        endpoints: URLs such as `https://s3.example.com`, tried in order; all show the same buckets.
+        priority: 1 or more; lower goes first.
+
+    Raises:
+        ControlError: A value is invalid, credentials are missing, or the name is taken.
+    """
+    current = _find_s3_region(name)
+    check_s3_region(endpoints, options)
+    scope, register = register_of(Share.REGIONS, name, current.home if current else "")
+    previous = registers.read(scope, register) or {}
+    value = {
+        "kind": RegionKind.S3.value,
+        "label": label,
+        "endpoints": [endpoint.rstrip("/") for endpoint in endpoints],
+        "priority": priority,
+        "credentials": _sealed_credentials(options, current),
+        "signing_region": options.signing_region,
+        "addressing": options.addressing,
+        "creates_buckets": options.creates_buckets,
+        **region_pauses.state(current, is_enabled=is_enabled, author=author),
+        "created_ms": previous.get("created_ms", clock.now_ms()),
+    }
+    put_register(scope=scope, name=register, value=value, author=author)
+    return ReplicationRegion.objects.get(name=name)
+
+
+def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRegion:
+    """Save a region of either kind for the admin, REST or the configuration file.
+
+    `values` has the model's fields, and the secrets that change: `pairing_key`, or `access_key`
+    and `secret_key`.
+    """
+    names = ("name", "label", "endpoints", "priority", "is_enabled")
+    common = {name: values[name] for name in names if name in values}
+    if values.get("kind") != RegionKind.S3:
+        return save_region(
+            **common,
+            pairing_key=values.get("pairing_key") or None,
+            has_same_accounts=values.get("has_same_accounts"),
+            author=author,
+        )
+    return save_s3_region(**common, options=S3Options.among(values), author=author)
+
+
+def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:
+    """Raise `ControlError` if a new S3 region is invalid, before anything is sent there."""
+    if _find_s3_region(name) is not None:
+        raise ControlError(f"The region {name} already exists. Change it on its page.")
+    if not _REGION_NAME.fullmatch(name):
+        raise ControlError("A name has 1 to 63 lower-case letters, digits, dots and hyphens.")
+    check_s3_region(endpoints, options)
+    _sealed_credentials(options, None)
+
+
+def _find_s3_region(name: str) -> ReplicationRegion | None:
+    """Return the S3 region that has this name; refuse a name of another kind."""
+    current = ReplicationRegion.objects.filter(name=name).first()
+    if name == settings.RS3GW_REGION:
+        raise ControlError(f"{name} is this node's own region; choose another name.")
+    if current is not None and current.kind != RegionKind.S3 and current.sealed_pairing_key:
+        raise ControlError(f"{name} is an rs3gw region; choose another name.")
+    return current
+
+
+def check_s3_region(endpoints: Sequence[str], options: S3Options) -> None:
+    """Raise `ControlError` if the URLs or options of an S3 region are invalid."""
+    if not 0 < len(endpoints) <= ENDPOINTS_MAX:
+        raise ControlError(f"Give 1 to {ENDPOINTS_MAX} endpoints: URLs of the S3 server.")
+    for endpoint in endpoints:
+        if not ENDPOINT.fullmatch(endpoint):
+            raise ControlError(
+                f"{endpoint} is not an S3 endpoint. Write http(s)://host or http(s)://host:port, "
+                "without a bucket."
+            )
+    if not SIGNING_REGION.fullmatch(options.signing_region):
+        raise ControlError("A signing region is a short name such as us-east-1.")
+    if options.addressing not in Addressing.values:
+        raise ControlError(f"Addressing is one of {', '.join(Addressing.values)}.")
+
+
+def _sealed_credentials(options: S3Options, current: ReplicationRegion | None) -> str:
+    """Return the credentials, sealed for the other nodes."""
+    if bool(options.access_key) != bool(options.secret_key):
+        raise ControlError("An access key and its secret key belong together: give both or none.")
+    keys = (options.access_key, options.secret_key)
+    if not options.access_key and current is not None:
+        keys = credentials_of(current)
+    if not all(keys):
+        raise ControlError("A new S3 region needs an access key and its secret key.")
+    return secretbox.seal_for_cluster(json.dumps(keys).encode(), purpose=CREDENTIALS)

@@ -1,0 +1,270 @@
+"""Compares a bucket with its copy in another region, and sends the missing objects.
+
+The job walks buckets and keys in sorted order, so its cursor is a bucket and a key. It compares a
+few hundred keys at a time by one checksum. Missing versions are sent with their original dot, clock
+and context, as a lane would send them.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+from django.db.models import Count, Sum
+
+from cluster import selectors as cluster_selectors
+from replication.core import failure_causes
+from replication.core.digest import Cause, Difference
+from replication.core.events import REFILLS
+from replication.core.rules import by_rank
+from replication.jobs.turns import Turn
+from replication.log import bucket_state
+from replication.log.bucket_state import SHARD_MASK
+from replication.log.senders import Original, Parcel, Sender
+from replication.log.status.selectors import frontiers
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions.copying import (
+    copy_removal,
+    coverage,
+    local_versions,
+    remote_index,
+    resending,
+)
+from replication.regions.copying.job_sender import send
+from replication.regions.copying.local_versions import Selection
+from replication.regions.core.copy_comparison import (
+    MISPLACED,
+    UNKNOWN_WRITE,
+    Answer,
+    Span,
+    judge,
+    unknown_writes,
+)
+from replication.regions.transforms.core.event_rewriting import route_of
+from rs3gw.common import clock, hlc
+from rs3gw.storage import selectors
+from rs3gw.storage.models import ObjectState, ObjectVersion
+
+PAGE_ROWS = 500
+SECOND_LOOK_SECONDS = 1.0
+NEWEST = 2**62
+NOTHING_LEFT = (
+    "{bucket} is empty here and has {count} objects in {region}. Nothing was deleted there: "
+    "this node may have lost its index. Delete the objects there if they are not needed."
+)
+ADVICE = {
+    MISPLACED: (
+        "{region} has objects of {bucket}, such as {key}, only in a former destination. Upgrade "
+        "all its nodes; the next comparison then copies them."
+    ),
+    UNKNOWN_WRITE: (
+        "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
+        "region does not have: a second node with its keys ran, or a lost disk had the change. "
+        "To copy the object again, write it again, for example by copying it onto itself."
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _PageComparison:
+    page: local_versions.Page
+    expected: Sequence[Original]
+    answer: Answer
+    differences: Sequence[Difference]
+
+    @property
+    def until(self) -> str:
+        """The last key that was compared; "" at the end of the bucket."""
+        return self.answer.until or self.page.until
+
+
+def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
+    """Compare and copy until the turn ends or all keys are done.
+
+    Raises:
+        PeerError: The region stopped answering; the next turn goes on at the same key.
+    """
+    job = turn.job
+    selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
+    if _waits_for_removal(job, selections):
+        # New objects go there already, so the bucket needs its settings now.
+        send(turn, sender, local_versions.settings_of(selections[0]))
+        turn.finish("It starts again when the former copies have been removed.")
+        return
+    if not job.total_objects:
+        _count_all(job, selections)
+    for index, selection in enumerate(selections):
+        if job.cursor_bucket != selection.bucket.name:
+            job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
+        if not job.cursor_key and not job.is_dry_run:
+            send(turn, sender, local_versions.settings_of(selection))
+        while turn.should_continue():
+            job.cursor_key = _compare_next(turn, sender, selection)
+            turn.save()
+            if not job.cursor_key:
+                break
+        else:
+            return
+        if index + 1 < len(selections):
+            job.cursor_bucket = selections[index + 1].bucket.name
+    turn.finish()
+
+
+def _selections(job: CopyJob) -> Iterator[Selection]:
+    rows = BucketReplicationConfig.in_effect.filter(region__name=job.region, is_enabled=True)
+    ranked = by_rank(rule.to_rule() for rule in rows.select_related("region"))
+    remote = local_versions.remote_writers()
+    for name in sorted({rule.bucket for rule in ranked}):
+        bucket = selectors.find_bucket(name)
+        if bucket is None or job.bucket not in {"", name}:
+            continue
+        rules = [rule for rule in ranked if rule.bucket == name]
+        if job.rule in {"", *(rule.name for rule in rules)}:
+            yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
+
+
+def _waits_for_removal(job: CopyJob, selections: Sequence[Selection]) -> bool:
+    """Return whether a rule's copies are being removed first, so that they move with their dots."""
+    rules = [rule for one in selections for rule in one.ranked if rule.name == job.rule]
+    return any(map(coverage.is_moving, rules)) and not _is_s3(job)
+
+
+def _is_s3(job: CopyJob) -> bool:
+    return ReplicationRegion.objects.filter(name=job.region, kind=RegionKind.S3).exists()
+
+
+def _count_all(job: CopyJob, selections: Sequence[Selection]) -> None:
+    versions = ObjectVersion.objects.filter(bucket__in=[one.bucket.pk for one in selections])
+    totals = versions.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
+    job.total_objects, job.total_bytes = totals["objects"], int(totals["size"] or 0)
+
+
+def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
+    """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
+    job = turn.job
+    if reason := resending.refusal_of(selection.ranked[0]):
+        # The job is started again for this bucket when the refusal ends.
+        job.note_difference(Cause.REFUSED, selection.bucket.name, "")
+        job.left += 1
+        turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
+        return ""
+    result = _compare_page(job, sender, selection)
+    if result.differences and job.kind == CopyKind.VERIFY:
+        # A difference that a second comparison does not find was only a change in transit.
+        clock.sleep(SECOND_LOOK_SECONDS)
+        again = _compare_page(job, sender, selection)
+        lasting = [one for one in again.differences if one in result.differences]
+        result = replace(again, differences=lasting)
+    repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
+    if _is_for_failover(job):
+        lasting = [one for one in result.differences if not _is_kept_by_lock(one, failed)]
+        result = replace(result, differences=lasting)
+    for difference in result.differences:
+        job.note_difference(difference.cause, selection.bucket.name, difference.key)
+        if advice := ADVICE.get(difference.cause):
+            name, key = selection.bucket.name, difference.key
+            turn.set_error(advice.format(region=job.region, bucket=name, key=key))
+    job.repaired += repaired
+    job.left += len(result.differences) - repaired
+    done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]
+    job.done_objects += len(done)
+    job.done_bytes += sum(entry.size_bytes for entry in done)
+    return result.until
+
+
+def _is_for_failover(job: CopyJob) -> bool:
+    return "failover" in job.options
+
+
+def _refills(job: CopyJob) -> bool:
+    """Return whether a job brings a deleted copy back; comparisons leave it deleted."""
+    return job.kind == CopyKind.BACKFILL or _is_for_failover(job)
+
+
+def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
+    """Return whether a key differs only since the copy refuses to end a lock or lose a version."""
+    cause, _ = failure_causes.read(failed.get(difference.key, ""))
+    lacks_bytes = any(item.kind == "live" for item in difference.only_here)
+    return cause is failure_causes.Cause.LOCKED and not lacks_bytes
+
+
+def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageComparison:
+    # Read this before the page: what was applied by then and is not in the page was deleted.
+    written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
+    page = local_versions.read_page(selection.bucket.pk, job.cursor_key, PAGE_ROWS)
+    through = NEWEST
+    if job.kind == CopyKind.VERIFY:
+        through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
+    expected = local_versions.of_page(selection, page, through)
+    span = Span(
+        after=job.cursor_key,
+        until=page.until,
+        through_hlc=through,
+        has_same_keys=selection.has_same_keys,
+        since_hlc=bucket_state.served_since_hlc(selection.bucket),
+        refills=_refills(job),
+    )
+    passage = route_of(selection.ranked[0], settings.RS3GW_REGION)
+    destination = remote_index.Destination(
+        bucket=passage.other_bucket,
+        incarnation=passage.incarnation(str(selection.bucket.incarnation)),
+        account=selection.bucket.owner,
+    )
+    answer = remote_index.compare(sender, destination, span, expected)
+    # Two buckets may be copied to one: leave out the versions of the other one.
+    stored = local_versions.stored_places([(item.actor, item.seq) for item in answer.others])
+    others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
+    answer = replace(answer, others=others)
+    known = {(entry.key, entry.version_id) for entry in page.entries}
+    items = [original.item for original in expected]
+    differences = [
+        difference
+        for difference in judge(items, answer, known=known, written=written)
+        if difference.cause != Cause.DELETED_HERE
+        or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
+    ]
+    if job.kind == CopyKind.VERIFY and answer.others and not _is_s3(job):
+        differences += unknown_writes(items, answer, is_known=_knows_change(written))
+    return _PageComparison(page, expected, answer, differences)
+
+
+def _knows_change(written: Mapping[int, int]) -> Callable[[int, int], bool]:
+    """Return a test whether a change of this region was applied here, or a member will send it."""
+    members = {node.actor for node in cluster_selectors.members()}
+    return lambda actor, seq: seq <= written.get(actor, 0) or actor & ~SHARD_MASK in members
+
+
+def _repair(
+    turn: Turn[CopyJob], sender: Sender, selection: Selection, page: _PageComparison
+) -> tuple[int, Mapping[str, str]]:
+    """Send missing versions and repeat missed deletes.
+
+    Return how many keys were repaired, and the results of the refused ones.
+    """
+    deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
+    lacking = {item for d in page.differences for item in d.only_here}
+    parcels = [original.parcel for original in page.expected if original.item in lacking]
+    if _refills(turn.job) and not _is_s3(turn.job):
+        parcels = list(map(_refilling, parcels))
+    failed = send(turn, sender, parcels)
+    repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
+    items = [item for difference in deleted for item in difference.only_there]
+    live = ObjectVersion.objects.filter(
+        bucket=selection.bucket, is_latest=True, state=ObjectState.LIVE
+    )
+    # A bucket that suddenly shows nothing has more likely lost its index than been emptied.
+    if items and not live.exists():
+        name, region = selection.bucket.name, turn.job.region
+        turn.set_error(NOTHING_LEFT.format(bucket=name, count=len(items), region=region))
+        return repaired, failed
+    return repaired + copy_removal.delete_again(selection, items), failed
+
+
+def _refilling(parcel: Parcel) -> Parcel:
+    event = replace(parcel.event, payload={**parcel.event.payload, REFILLS: True})
+    return replace(parcel, entry=replace(parcel.entry, event=event))

@@ -1,0 +1,236 @@
+"""Removes remote copies of objects that were deleted here or no longer match a rule.
+
+A region that was down while the log and the tombstones were cleaned up still has objects that were
+deleted here. This region writes each such delete again, as a new change that supersedes the remote
+version, and replicates it normally.
+
+After a rule was edited, a job walks the local bucket and withdraws each copy that the old rule sent
+and no current rule sends (`event_rewriting.withdrawal`). A withdrawn copy can be
+restored later. Versions that the other region wrote itself are kept.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby
+
+from django.conf import settings
+
+from replication.core.digest import Item
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.filters import ReplicationFilter
+from replication.core.job_state import Order
+from replication.core.rules import OnExit, Rule, by_rank, decided_hlc
+from replication.jobs.controls import start
+from replication.jobs.turns import Turn
+from replication.log import entries, event_log
+from replication.log.senders import Parcel, Sender
+from replication.log.sending.worker_wakeup import doorbell
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    DeleteHold,
+    HoldState,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions.copying import local_versions
+from replication.regions.copying.job_sender import send
+from replication.regions.copying.local_versions import Page, Selection, parcel_of, tagged_hlc
+from replication.regions.delete_guard.delete_counts import REASON
+from replication.regions.transforms.core.event_rewriting import choose_former, place_of, withdrawal
+from rs3gw.common import clock, hlc, identity
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import clock_shards, commit, rows, selectors
+from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
+from rs3gw.storage.models import Bucket, ObjectVersion
+from rs3gw.storage.versions import write_entry
+
+PAGE_ROWS = 500
+CAUSE = "left_rule"
+NOTHING = ReplicationFilter(none_of=(ReplicationFilter(),))
+HELD = (
+    "These are more deletes than the safety limit of {region} allows at once. Release the held "
+    "deletes, or cancel this job."
+)
+
+
+def delete_again(selection: Selection, items: Sequence[Item]) -> int:
+    """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
+    replicated = [item for item in items if replicates_delete(selection, item)]
+    shards = commit.run(lambda: [_delete(selection.bucket, item) for item in replicated])
+    for shard in {shard for shard in shards if shard is not None}:
+        doorbell.ring(shard)
+    return len({item.key for item in replicated})
+
+
+def replicates_delete(selection: Selection, item: Item) -> bool:
+    """Return whether the rules replicate this delete; rules for archives do not."""
+    is_null = item.version_id == NULL_VERSION
+    event = ReplicationEvent(
+        kind=EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION,
+        bucket=selection.bucket.name,
+        key=item.key,
+        hlc=hlc.pack(clock.now_ms()),
+        origin_region=settings.RS3GW_REGION,
+    )
+    return selection.parcel(event) is not None
+
+
+def _delete(bucket: Bucket, item: Item) -> int | None:
+    """Write a tombstone unless the version exists again; return the event's shard."""
+    shard = clock_shards.shard_of(bucket.name, item.key)
+    # This locks the key until the transaction ends.
+    rows.observe_clock(shard, 0)
+    values = rows.read_siblings(bucket.pk, item.key)
+    if any(value.version_id == item.version_id for value in values):
+        return None
+    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    entry = Entry(
+        bucket_id=bucket.pk,
+        key=item.key,
+        version_id=item.version_id,
+        is_tombstone=True,
+        headers=ObjectHeaders(owner=bucket.owner),
+        last_modified=clock.utcnow(),
+        origin_node=identity.load().node_id,
+    )
+    seen = VectorClock({item.actor: item.seq})
+    stored = write_entry(entry, stamp=stamp, inline=None, seen=seen)
+    event = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event_log.append(event, shard=shard, position=position)
+    return shard
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Copies(Selection):
+    """The copies of a bucket that `former` rules have sent.
+
+    With `shows_newest` (an S3 endpoint), the region has a copy of each key's newest state, and
+    manages older versions itself.
+    """
+
+    former: Sequence[Rule]
+    shows_newest: bool
+
+
+def snapshot(rule: Rule) -> dict[str, object]:
+    """Return a rule in the form that is stored with a job."""
+    names = ("name", "bucket", "region", "since_hlc", "places_since_ms")
+    return {**rule.to_json(), **{name: getattr(rule, name) for name in names}}
+
+
+def former_rules(job: CopyJob) -> list[Rule]:
+    """Return the rules whose copies a job removes, as they were before the edit."""
+    return by_rank(
+        replace(
+            Rule.from_json(str(value["name"]), value),
+            since_hlc=int(value["since_hlc"]),
+            places_since_ms=int(value["places_since_ms"]),
+        )
+        for value in job.former
+    )
+
+
+def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
+    """Remove copies until the turn ends or all keys are done.
+
+    Raises:
+        PeerError: The region stopped answering; the next turn goes on at the same key.
+    """
+    job = turn.job
+    bucket = selectors.find_bucket(job.bucket)
+    if bucket is None:
+        turn.finish()
+        return
+    copies = _copies(job, bucket)
+    if not job.total_objects:
+        job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
+    while turn.should_continue():
+        if _has_held_deletes(job):
+            turn.set_error(HELD.format(region=job.region))
+            return
+        page = local_versions.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
+        parcels = list(_withdrawals(copies, page))
+        failed = send(turn, sender, parcels)
+        if any(REASON in answer for answer in failed.values()):
+            # The region holds these deletes. They are sent again when an operator releases them.
+            continue
+        for parcel in parcels:
+            job.note_difference(CAUSE, bucket.name, parcel.event.key)
+        job.left += sum(parcel.event.key in failed for parcel in parcels)
+        job.repaired += sum(parcel.event.key not in failed for parcel in parcels)
+        job.done_objects += len(page.entries)
+        job.cursor_key = page.until
+        turn.save()
+        if not page.until:
+            turn.finish()
+            _backfill_new_target(job, copies)
+            return
+
+
+def _has_held_deletes(job: CopyJob) -> bool:
+    """Return whether deletes from this node to the job's region wait for an operator."""
+    held = DeleteHold.objects.filter(is_outgoing=True, state=HoldState.HELD)
+    here = identity.load().node_id
+    return held.filter(node_id=here, region=job.region, bucket=job.bucket).exists()
+
+
+def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
+    """Copy objects to their new place, if the rule's target has changed."""
+    for rule in copies.ranked:
+        has_moved = any(
+            (former.target_bucket, former.renames) != (rule.target_bucket, rule.renames)
+            for former in copies.former
+        )
+        if has_moved and rule.name == job.rule and rule.is_enabled:
+            order = Order(
+                kind=CopyKind.BACKFILL, region=job.region, bucket=job.bucket, rule=rule.name
+            )
+            start(order, "the rule's destination has changed", is_anew=True)
+
+
+def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
+    rules = BucketReplicationConfig.in_effect.filter(region__name=job.region, bucket=job.bucket)
+    region = ReplicationRegion.objects.get(name=job.region)
+    return _Copies(
+        bucket=bucket,
+        former=[replace(rule, is_enabled=True) for rule in former_rules(job)],
+        ranked=by_rank(rule.to_rule() for rule in rules.select_related("region")),
+        shows_newest=region.kind == RegionKind.S3,
+        remote=local_versions.remote_writers(),
+    )
+
+
+def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
+    """Yield the events that withdraw the copies of a page."""
+    for _, of_key in groupby(page.entries, lambda entry: entry.key):
+        versions = [entry for entry in of_key if not entry.is_tombstone]
+        sent = [(entry, _sent_by(copies, entry)) for entry in versions]
+        withdrawn = [(entry, rule) for entry, rule in sent if rule is not None]
+        withdraws_newest = any(entry.is_latest for entry, _ in withdrawn)
+        if copies.shows_newest and not withdraws_newest:
+            continue
+        for entry, rule in withdrawn:
+            hides_older = entry.is_latest and len(withdrawn) < len(versions)
+            changes = page.changes.get((entry.actor, entry.seq), ())
+            decided = decided_hlc([*copies.ranked, *copies.former], tagged_hlc(changes))
+            event = entries.entry_event(
+                entry, copies.bucket, origin_region=copies.region_of(entry.actor)
+            )
+            event = withdrawal(event, decided, hides_older=hides_older)
+            yield parcel_of(event, _removal_rule(copies, rule, entry.key))
+
+
+def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
+    """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
+    event = entries.entry_event(entry, copies.bucket, origin_region=copies.region_of(entry.actor))
+    return choose_former(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
+
+
+def _removal_rule(copies: _Copies, rule: Rule, key: str) -> Rule:
+    """Return a rule that removes copies, except of objects that match a current rule."""
+    place = place_of(rule, key)
+    same = [one.filter for one in copies.ranked if place_of(one, key) == place]
+    present = ReplicationFilter(any_of=tuple(same)) if same else NOTHING
+    return replace(rule, filter=present, on_exit=OnExit.REMOVE)

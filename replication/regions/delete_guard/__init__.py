@@ -1,0 +1,1 @@
+"""Holds mass deletes between regions until an operator decides about them."""

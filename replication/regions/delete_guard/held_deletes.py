@@ -1,0 +1,226 @@
+"""Carries out an operator's decision about held deletes, on the node that holds them.
+
+A release applies the deletes, and lets further ones pass for one window. A rejection writes the
+objects again as changes that follow the deletes, so rules copy them back. Outgoing deletes wait as
+parked events, and are sent or skipped.
+"""
+
+import json
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from django.conf import settings
+from django.db.models import Max, QuerySet
+
+from cluster import conf
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.failure_causes import Cause
+from replication.log import bucket_owners, entries, event_log, registers
+from replication.log.core.envelope import Batch
+from replication.log.errors import ControlError
+from replication.log.receiving import applier
+from replication.log.sending.worker_wakeup import doorbell
+from replication.log.writes.bucket_writes import get_bucket_setting, put_bucket_setting
+from replication.log.writes.register_writes import put_register
+from replication.models import (
+    DeleteHold,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    HeldDelete,
+    HoldState,
+)
+from replication.regions.delete_guard import core, delete_counts
+from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
+from rs3gw.common import clock, identity
+from rs3gw.storage import clock_shards, commit, rows, selectors, versions
+from rs3gw.storage.core.placing import HERE
+from rs3gw.storage.models import Bucket
+
+logger = logging.getLogger(__name__)
+PAGE_ROWS = 200
+ENDED = (HoldState.RELEASED, HoldState.REJECTED)
+
+
+def release_deletes(hold: DeleteHold, *, author: str) -> None:
+    _decide(hold, HoldState.RELEASED, author)
+
+
+def reject_deletes(hold: DeleteHold, *, author: str) -> None:
+    _decide(hold, HoldState.REJECTED, author)
+
+
+def _decide(hold: DeleteHold, decision: HoldState, author: str) -> None:
+    """Release or reject held deletes, from any node.
+
+    Raises:
+        ControlError: Nothing is held any more, or somebody has already decided.
+    """
+    hold.refresh_from_db()
+    if hold.state != HoldState.HELD or hold.held_since is None:
+        raise ControlError(f"No deletes of {hold} are held now.")
+    if hold.decision:
+        raise ControlError(f"{hold.decided_by} has already decided; {hold.node_id} carries it out.")
+    since_ms = round(hold.held_since.timestamp() * 1000)
+    value = {"since_ms": since_ms, "decision": decision, "author": author}
+    put_register(scope=DECISION_SCOPE, name=hold.name, value=value, author=author)
+    if hold.node_id == identity.load().node_id:
+        settle()
+    hold.refresh_from_db()
+
+
+def settle() -> None:
+    """Carry out what was decided about the deletes that this node holds, and tell the others."""
+    holds = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
+    for hold in holds:
+        if hold.state == HoldState.HELD and hold.decision in ENDED:
+            commit.run(partial(_reset_counter, hold))
+        if hold.state in ENDED:
+            _carry_out(hold)
+        elif hold.is_outgoing:
+            # Comparisons may have tried the same deletes again.
+            hold.held = _parked(hold).count() or hold.held
+            hold.save(update_fields=["held"])
+        _publish(hold)
+
+
+def _reset_counter(hold: DeleteHold) -> None:
+    """Reset the count before the deletes are checked again."""
+    bucket = selectors.find_bucket(hold.bucket)
+    limits = delete_counts.default_limits() if bucket is None else delete_counts.limits_of(bucket)
+    is_released = hold.decision == HoldState.RELEASED
+    counter = core.decide(
+        delete_counts.counter_of(hold), limits, now=clock.now(), is_released=is_released
+    )
+    delete_counts.save(hold, counter, HoldState(hold.decision))
+
+
+def _carry_out(hold: DeleteHold) -> None:
+    if hold.is_outgoing:
+        _settle_parked(hold)
+        return
+    # What is held from now on belongs to another decision.
+    last = hold.deletes.aggregate(last=Max("pk"))["last"] or 0
+    while page := list(hold.deletes.filter(pk__lte=last).order_by("pk")[:PAGE_ROWS]):
+        events = [ReplicationEvent.from_wire(row.event) for row in page]
+        if hold.state == HoldState.RELEASED:
+            _apply_deletes(hold, events)
+        else:
+            for shard in commit.run(partial(_write_objects_again, events)):
+                doorbell.ring(shard)
+        HeldDelete.objects.filter(pk__in=[row.pk for row in page]).delete()
+
+
+def _parked(hold: DeleteHold) -> QuerySet[Delivery]:
+    return Delivery.objects.filter(
+        lane__destination_kind=DestinationKind.REGION,
+        lane__destination=hold.region,
+        state=DeliveryState.PARKED,
+        event__bucket=hold.bucket,
+        event__bucket_incarnation__in=bucket_owners.incarnations_of(
+            hold.bucket, delete_counts.owner_of(hold)
+        ),
+        cause=Cause.HELD_DELETES,
+    )
+
+
+def _settle_parked(hold: DeleteHold) -> None:
+    """Send the parked deletes, or skip them so that the remote objects stay."""
+    parked = _parked(hold)
+    shards = set(parked.values_list("lane__shard", flat=True))
+    now = clock.utcnow()
+    if hold.state == HoldState.RELEASED:
+        parked.update(state=DeliveryState.RETRY, next_attempt_at=now, attempts=0)
+    else:
+        reason = f"Rejected by {hold.decided_by}."
+        parked.update(state=DeliveryState.SKIPPED, settled_at=now, reason=reason)
+    for shard in shards:
+        doorbell.ring(shard)
+
+
+def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
+    batch = Batch(
+        sender_node=hold.node_id,
+        sender_region=hold.region,
+        cluster_id=conf.cluster_id(),
+        # Their dots may already count as applied, because their writer has sent everything.
+        events=tuple(map(entries.as_copy, events)),
+    )
+    sender = applier.Sender(node_id=hold.node_id, region=hold.region)
+    for result in applier.apply_batch(batch, sender, is_admitted=True):
+        if result.code in ("parked", "retry"):
+            logger.error("a released delete cannot be applied: %s", result.reason)
+
+
+def _write_objects_again(events: Sequence[ReplicationEvent]) -> set[int]:
+    """Rewrite the objects that the deletes would remove; return the shards that grew."""
+    shards: set[int] = set()
+    for event in events:
+        if entries.placing_of(event) != HERE:
+            # The event would only remove a copy, and the source still has the object.
+            continue
+        bucket = selectors.find_incarnation(event.bucket_incarnation)
+        if bucket is not None and _write_again(bucket, event):
+            shards.add(clock_shards.shard_of(bucket.name, event.key))
+    return shards
+
+
+def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
+    shard = clock_shards.shard_of(bucket.name, event.key)
+    # Keeps writers of the key out until the transaction ends.
+    rows.observe_clock(shard, 0)
+    values = [v for v in rows.read_siblings(bucket.pk, event.key) if not v.is_tombstone]
+    if event.kind != EventKind.PUT_DELETE_MARKER:
+        values = [value for value in values if value.version_id == event.version_id]
+    best = max(values, key=lambda value: value.stamp.order_key(), default=None)
+    if best is None:
+        return False
+    [entry] = rows.read_entries([best.row_id])
+    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
+    seen = event.context.with_dot(event.actor, event.seq)
+    stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
+    rewritten = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event_log.append(rewritten, shard=shard, position=position)
+    return True
+
+
+def _publish(hold: DeleteHold) -> None:
+    assert hold.held_since is not None
+    value = {
+        "node": hold.node_id,
+        "region": hold.region,
+        "is_outgoing": hold.is_outgoing,
+        "bucket": hold.bucket,
+        "state": str(hold.state),
+        "held": hold.held,
+        "sample": hold.sample,
+        "since_ms": round(hold.held_since.timestamp() * 1000),
+    }
+    if registers.read(HOLD_SCOPE, hold.name) != value:
+        put_register(scope=HOLD_SCOPE, name=hold.name, value=value, author=hold.node_id)
+
+
+def get_delete_guard(bucket: Bucket) -> dict[str, object]:
+    """Return a bucket's own safety limits; empty if it uses the defaults."""
+    return dict(json.loads(get_bucket_setting(bucket, delete_counts.SETTING) or "{}"))
+
+
+def put_delete_guard(bucket: Bucket, value: object, *, author: str) -> dict[str, object]:
+    """Set a bucket's safety limits and return them.
+
+    Raises:
+        ControlError: The value is invalid.
+        WriteRefused, WriteIndeterminate: As in `create_bucket`.
+    """
+    if not isinstance(value, Mapping):
+        raise ControlError("The delete guard must be an object with fields such as count.")
+    try:
+        core.limits_from_json(value, delete_counts.default_limits())
+    except ValueError as error:
+        raise ControlError(f"The delete guard is invalid: {error}.") from None
+    text = json.dumps(dict(value))
+    put_bucket_setting(bucket=bucket, name=delete_counts.SETTING, value=text, author=author)
+    return get_delete_guard(bucket)

@@ -1,0 +1,179 @@
+"""Stores the decisions about main sites, and makes this region's holds and rules follow them.
+
+A decision and its effects are one transaction, so a restart finds both or neither.
+"""
+
+from collections.abc import Iterable
+from dataclasses import asdict
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import QuerySet
+
+from replication.core.rules import OPTION_NAMES, Left
+from replication.log import bucket_owners, registers, write_holds
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions import pairing_keys
+from replication.regions.core.shares import Share
+from replication.regions.failover.core import BucketReport, Decision, Phase, parse
+from replication.regions.rules import rule_writes
+from replication.regions.serving import allowed_buckets
+
+SCOPE = "main-site"
+# Rules that are off only because another region is the main site.
+STANDBY_SCOPE = "standby-rule"
+AUTHOR = "fail-over"
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, lambda *_: None, keeps=_outranks)
+    registers.define(STANDBY_SCOPE, lambda *_: None)
+
+
+def _outranks(current: registers.Value, new: registers.Value) -> bool:
+    return bool(current and new) and parse(Decision, current).rank > parse(Decision, new).rank
+
+
+def by_region() -> dict[str, dict[str, Decision]]:
+    """Return all decisions, by the other region and the bucket's name here.
+
+    A decision about a deleted bucket does not count while another account has its name.
+    """
+    decisions: dict[str, dict[str, Decision]] = {}
+    for name, value in registers.read_all([SCOPE]).items():
+        region, _, bucket = name.partition("/")
+        if not bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+            decisions.setdefault(region, {})[bucket] = parse(Decision, value)
+    return decisions
+
+
+def made_with(region: str) -> dict[str, Decision]:
+    return by_region().get(region, {})
+
+
+def find(region: str, bucket: str) -> Decision | None:
+    name = f"{region}/{bucket}"
+    value = registers.read(SCOPE, name)
+    if not value or bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+        return None
+    return parse(Decision, value)
+
+
+def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
+    return BucketReplicationConfig.in_effect.filter(region__name=region).select_related("region")
+
+
+def record(region: str, decisions: Iterable[Decision]) -> None:
+    """Store and carry out those decisions that outrank the known ones."""
+    with transaction.atomic():
+        known = made_with(region)
+        for one in decisions:
+            if one.bucket in known and one.rank <= known[one.bucket].rank:
+                continue
+            name = f"{region}/{one.bucket}"
+            if one.bucket not in known and registers.read(SCOPE, name):
+                # The decision about another account's bucket must not outrank this one.
+                delete_register(scope=SCOPE, name=name, author=AUTHOR)
+            put_register(scope=SCOPE, name=name, value=asdict(one), author=one.author)
+            _carry_out(region, one)
+
+
+def enforce(region: str) -> None:
+    """Repair holds and rules after two nodes have carried out different decisions at once."""
+    for bucket in made_with(region):
+        with transaction.atomic():
+            if current := find(region, bucket):
+                _carry_out(region, current)
+
+
+def forget(region: str, bucket: str) -> None:
+    """Drop a bucket's decision: it takes writes again, and its rules copy them."""
+    with transaction.atomic():
+        delete_register(scope=SCOPE, name=f"{region}/{bucket}", author=AUTHOR)
+        _end_standby(region, bucket, keeps_new=False)
+        _set_hold(region, bucket, is_held=False)
+
+
+def _carry_out(region: str, decision: Decision) -> None:
+    is_held = decision.holds(settings.RS3GW_REGION)
+    if not is_held and not decision.is_under_way:
+        _end_standby(region, decision.bucket, keeps_new=decision.phase is not Phase.CANCELLED)
+    _set_hold(region, decision.bucket, is_held=is_held)
+
+
+def _set_hold(region: str, bucket: str, *, is_held: bool) -> None:
+    # A hold for a third region stays as it is.
+    if write_holds.held_for(bucket) == ("" if is_held else region):
+        value = {"region": region} if is_held else None
+        put_register(scope=write_holds.SCOPE, name=bucket, value=value, author=AUTHOR)
+
+
+def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None:
+    """Make sure that a rule will copy a bucket back once this region is its main site.
+
+    Only an operator of this region, or a drill, calls this: no other region can make this one send
+    data to it.
+    """
+    bucket = theirs.other_bucket
+    rules = rules_to(region).filter(bucket=bucket)
+    if any(rule.is_enabled or registers.read(STANDBY_SCOPE, rule.name) for rule in rules):
+        return
+    name = base = f"{bucket}-to-{region}"[:58]
+    number = 1
+    while BucketReplicationConfig.objects.filter(name=name).exists():
+        number += 1
+        name = f"{base}-{number}"
+    rule_writes.save_rule(
+        name=name,
+        bucket=bucket,
+        region=ReplicationRegion.objects.get(name=region),
+        destination_bucket="" if theirs.bucket == bucket else theirs.bucket,
+        # Earlier deletes here, such as by a lifecycle rule, must not delete the originals.
+        copies_existing=False,
+        is_enabled=False,
+        delete_markers=theirs.delete_markers,
+        version_deletes=theirs.version_deletes,
+        encryption=theirs.encryption,
+        read_through=theirs.read_through,
+        rpo_seconds=theirs.rpo_seconds,
+        author=author,
+    )
+    put_register(scope=STANDBY_SCOPE, name=name, value={"is_new": True}, author=author)
+
+
+def switch_rules_off(region: str, bucket: str) -> None:
+    """Switch a bucket's rules off, except those that also copy a third region's writes."""
+    if pairing_keys.partners(Share.RULES).keys() - {region}:
+        return
+    for rule in rules_to(region).filter(bucket=bucket, is_enabled=True, forwards=False, home=""):
+        put_register(scope=STANDBY_SCOPE, name=rule.name, value={"is_new": False}, author=AUTHOR)
+        _switch(rule, is_enabled=False)
+
+
+def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
+    for rule in rules_to(region).filter(bucket=bucket):
+        if standby := registers.read(STANDBY_SCOPE, rule.name):
+            if standby["is_new"] and not keeps_new:
+                rule_writes.delete_rule(rule=rule, author=AUTHOR)
+            else:
+                _switch(rule, is_enabled=True)
+            delete_register(scope=STANDBY_SCOPE, name=rule.name, author=AUTHOR)
+
+
+def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
+    rule = row.to_rule()
+    options: Any = {name: getattr(rule, name) for name in OPTION_NAMES} | {"is_enabled": is_enabled}
+    rule_writes.save_rule(
+        name=row.name,
+        bucket=row.bucket,
+        region=row.region,
+        left=Left.KEEP,
+        sends_offer=False,
+        author=AUTHOR,
+        **options,
+    )
+    if is_enabled and rule.read_through:
+        # No transaction may wait for a region that is cut off.
+        transaction.on_commit(lambda: allowed_buckets.send(rule), robust=True)

@@ -1,0 +1,164 @@
+"""An operator's actions: make this region the main site, cancel, compare, release the holds."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from django.conf import settings
+from django.db import transaction
+
+from cluster import selectors as cluster
+from replication.log.errors import ControlError
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.failover import lag_reports, main_sites, report_exchange, takeover_plan
+from replication.regions.failover.core import (
+    HOLD_SECONDS,
+    HOLD_SECONDS_MAX,
+    Decision,
+    Phase,
+    cancelled,
+)
+from replication.regions.failover.takeover_plan import FailoverBucket, FailoverPlan
+from rs3gw.common import clock
+
+
+def require_own(region: str) -> None:
+    if region != settings.RS3GW_REGION:
+        raise ControlError(
+            f"This node is in {settings.RS3GW_REGION}. A region can only make itself the main "
+            f"site: ask a node of {region}."
+        )
+
+
+def promote(
+    region: str,
+    *,
+    buckets: Sequence[str] = (),
+    force: bool = False,
+    hold_seconds: int = HOLD_SECONDS,
+    author: str,
+) -> list[Decision]:
+    """Make this region the main site instead of `region`: at once if forced, else in steps.
+
+    Raises:
+        ControlError: It cannot be done, or not without loss.
+    """
+    if older := cluster.nodes_without("failover"):
+        raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot hold writes.")
+    if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
+        raise ControlError(f"Writes can be held for 1 to {HOLD_SECONDS_MAX} seconds.")
+    current = takeover_plan.make(region, buckets)
+    rows = check(current, buckets, force=force)
+    at_ms = _next_ms(region)
+    promoted = [
+        Decision(
+            bucket=row.bucket,
+            other_bucket=row.other_bucket,
+            main=settings.RS3GW_REGION,
+            former=row.main_site,
+            at_ms=at_ms,
+            phase=Phase.SWITCHED if force else Phase.COMPARING,
+            is_forced=force,
+            author=author,
+            hold_seconds=hold_seconds,
+            note="" if current.is_reachable else current.loss,
+        )
+        for row in rows
+    ]
+    if any(one.mixes_drill_and_bucket for one in promoted):
+        raise ControlError(f"Only drills can fail over buckets that begin with {DRILL_PREFIX}.")
+    names = {row.bucket for row in rows}
+    with transaction.atomic():
+        for theirs in takeover_plan.last_report(region)[1]:
+            if theirs.other_bucket in names and not theirs.has_no_bucket:
+                main_sites.prepare_reverse_rule(region, theirs, author)
+        main_sites.record(region, promoted)
+    if current.is_reachable:
+        report_exchange.sync(region)
+    return promoted
+
+
+def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
+    """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
+
+    A bucket that was deleted or has another owner is left out, and the plan names it.
+    """
+    here, region = settings.RS3GW_REGION, current.other_region
+    if not current.is_reachable and not force:
+        raise ControlError(
+            f"{region} does not answer. {current.loss} To accept that, force the fail-over."
+        )
+    if unknown := set(buckets) - {row.bucket for row in current.buckets}:
+        raise ControlError(f"No rule copies {min(unknown)} between {here} and {region}.")
+    if not current.buckets:
+        raise ControlError(f"This node knows no bucket that is copied between {here} and {region}.")
+    common = [row for row in current.buckets if not row.is_left_out]
+    if not common:
+        raise ControlError(
+            f"{current.buckets[0].bucket} cannot fail over. {current.buckets[0].unfit}"
+        )
+    for row in common:
+        if row.unfit:
+            raise ControlError(
+                f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
+            )
+    rows = common if force else current.movable
+    if current.is_under_way and not force:
+        raise ControlError("A fail-over is in progress. Wait for it, or cancel it.")
+    if not rows:
+        raise ControlError(f"{here} is already the main site.")
+    if not force and (blocker := max(row.blocker for row in rows)):
+        raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
+    return rows
+
+
+def _next_ms(region: str) -> int:
+    return max([clock.now_ms(), *(one.at_ms + 1 for one in main_sites.made_with(region).values())])
+
+
+def _current(region: str) -> list[Decision]:
+    report_exchange.sync(region)
+    known = main_sites.made_with(region)
+    return [one for name, one in known.items() if not name.startswith(DRILL_PREFIX)]
+
+
+def cancel(region: str, *, author: str) -> None:
+    """Cancel a planned fail-over; the old site takes writes again."""
+    under_way = [one for one in _current(region) if one.is_under_way]
+    if not under_way:
+        raise ControlError("No fail-over is in progress.")
+    stopped = cancelled(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
+    if not stopped:
+        raise ControlError(
+            f"{region} may have taken over already. Cancel the fail-over there, or force a "
+            "fail-over to this region."
+        )
+    main_sites.record(region, stopped)
+
+
+def release(region: str, *, author: str) -> None:
+    """Let both regions take writes; the rules that a fail-over switched off copy again."""
+    known = [one for one in _current(region) if one.main_now or one.is_under_way]
+    if not known:
+        raise ControlError("No bucket has a main site: both regions already accept writes.")
+    both = Decision(
+        bucket="", other_bucket="", main="", at_ms=_next_ms(region), phase=Phase.DONE, author=author
+    )
+    main_sites.record(
+        region, [replace(both, bucket=one.bucket, other_bucket=one.other_bucket) for one in known]
+    )
+
+
+def compare(region: str, *, author: str) -> None:
+    """Let both regions look for keys that the other one lacks; this changes no object."""
+    report_exchange.sync(region, compare=True)
+    site_report, theirs = takeover_plan.last_report(region)
+    if site_report.error:
+        raise ControlError(f"A comparison needs both regions. {site_report.error}")
+    ours = lag_reports.of_region(region).values()
+    for report in ours:
+        lag_reports.compare(region, report, author)
+    if blocker := max((one.blocker for one in (*theirs, *ours) if one.is_sending), default=""):
+        raise ControlError(f"Not every bucket is compared. {blocker}")
+
+
+STEPS = {"cancel": cancel, "compare": compare, "release": release}

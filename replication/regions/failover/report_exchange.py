@@ -1,0 +1,179 @@
+"""Exchanges decisions and reports with a region that has agreed to fail-overs."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any, TypeVar
+
+from django.conf import settings
+from django.db.models import Q
+
+from cluster.errors import BrokenAnswer, PeerError, PeerRefused
+from cluster.rpc import Endpoint, call
+from replication.log import bucket_owners
+from replication.log.core.owner_periods import BucketStatus
+from replication.log.errors import ControlError
+from replication.log.sending import event_transport, link_breakers
+from replication.models import ReplicationRegion, SiteReport
+from replication.regions import pairing_keys
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.shares import Share
+from replication.regions.failover import lag_reports, main_sites
+from replication.regions.failover.core import HOLD_SECONDS_MAX, BucketReport, Decision, parse
+from replication.regions.region_endpoints import FAILOVER
+from replication.regions.sending import region_routes
+from rs3gw.audit import services as audit
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.storage.models import Bucket, ObjectVersion
+
+Request = TypeVar("Request")
+AHEAD_MS_MAX = 86_400_000
+NOT_AGREED = (
+    "{own} has not agreed on fail-over with {other}. "
+    'In both regions, open the other one under Regions and share "failover".'
+)
+
+
+def partners() -> list[str]:
+    return sorted(pairing_keys.partners(Share.FAILOVER))
+
+
+def partner(name: str = "") -> str:
+    """Return the named region, or the only one, if it has agreed; else raise `ControlError`."""
+    matching = [one for one in partners() if name in ("", one)]
+    if not matching:
+        other = name or "any region"
+        raise ControlError(NOT_AGREED.format(own=settings.RS3GW_REGION, other=other))
+    if len(matching) > 1:
+        raise ControlError(f"Name the other region: one of {', '.join(matching)}.")
+    return matching[0]
+
+
+def ask(
+    region: str,
+    endpoint: Endpoint[Request, dict[str, Any]],
+    request: Request,
+    seconds: float | None = None,
+) -> dict[str, Any]:
+    """Send a request to a paired region and return its answer; raises `PeerError`."""
+    row = ReplicationRegion.objects.filter(name=region).first()
+    if row is None:
+        raise PeerError(f"The region {region} was removed.")
+    client = event_transport.reachable_client(region_routes.destination_of(row))
+    try:
+        try:
+            return call(client, endpoint, request, timeout_seconds=seconds)
+        except PeerRefused as error:
+            raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
+    except (BrokenAnswer, KeyError, TypeError, ValueError):
+        raise BrokenAnswer(f"The answer of {region} is unreadable. Is it upgraded?") from None
+
+
+def sync(region: str, *, compare: bool = False) -> None:
+    """Exchange decisions with a region, and store its report or why there is none."""
+    fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
+    try:
+        reply = ask(region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare})
+        fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
+        _merge_decisions(region, reply)
+    except PeerError as error:
+        fields = {"error": error.message}
+    except (KeyError, TypeError, ValueError) as error:
+        fields = {"error": f"The answer of {region} is invalid: {error}."}
+    if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
+        # After a long cut, the lanes would back off for several more minutes.
+        link_breakers.probe_soon(link_breakers.of_region(region))
+    SiteReport.objects.update_or_create(region=region, defaults=fields)
+
+
+def answer(region: str, message: Mapping[str, Any]) -> dict[str, object]:
+    """Answer another region's `sync`."""
+    _merge_decisions(region, message)
+    if message.get("compare"):
+        for report in lag_reports.of_region(region).values():
+            lag_reports.compare(region, report, f"region {region}")
+    buckets = [asdict(one) for one in lag_reports.of_region(region).values()]
+    return {"decisions": _local_decisions(region), "buckets": buckets}
+
+
+def _local_decisions(region: str) -> list[dict[str, Any]]:
+    return [asdict(one) for one in main_sites.made_with(region).values()]
+
+
+def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
+    known, newer = main_sites.made_with(region), []
+    for value in message["decisions"]:
+        decision = parse(Decision, value)
+        decision = replace(
+            decision,
+            bucket=decision.other_bucket,
+            other_bucket=decision.bucket,
+            author=decision.author[:150],
+        )
+        if not {decision.main, decision.former} <= {"", region, settings.RS3GW_REGION}:
+            raise ValueError("a decision names a third region")
+        is_ahead = decision.at_ms > clock.now_ms() + AHEAD_MS_MAX
+        if is_ahead or decision.hold_seconds > HOLD_SECONDS_MAX:
+            raise ValueError("a decision is too far in the future; check the clocks")
+        former = known.get(decision.bucket)
+        if decision.rank > former.rank if former else _may_decide(region, decision):
+            newer.append(decision)
+    if not newer:
+        return
+    with audit_trail.collect_changes() as changes:
+        main_sites.record(region, newer)
+    if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
+        who = f"region {region}"
+        audit.record(
+            audit.Action(who=who, via="api", action=f"POST {FAILOVER.path}", changes=changes)
+        )
+
+
+def _may_decide(region: str, decision: Decision) -> bool:
+    """Return whether a region's first decision about a bucket counts here.
+
+    The bucket must be copied between the two regions, and have the same owner in both.
+    """
+    name = decision.bucket
+    owner = bucket_owners.last_owner_at(name, decision.at_ms)
+    is_former = bucket_owners.status_of(name, owner) is BucketStatus.OTHER_OWNER
+    if is_former or decision.mixes_drill_and_bucket:
+        return False
+    owner_there = _reported_owner(region, decision)
+    if owner_there not in ("", owner):
+        return False
+    rules = main_sites.rules_to(region).filter(bucket=name)
+    if decision.other_bucket in {rule.destination_bucket or name for rule in rules}:
+        return True
+    buckets = Bucket.objects.filter(name=name, delete_hlc=None)
+    if buckets.filter(region=region).exists():
+        return True
+    # The bucket was here before. It may only have been opened to an account of that region.
+    has_same_accounts = ReplicationRegion.objects.filter(name=region, has_same_accounts=True)
+    return bool(owner_there) and has_same_accounts.exists() and _has_objects_of(region, name)
+
+
+def _reported_owner(region: str, decision: Decision) -> str:
+    """Return the owner of a decision's bucket in the other region; "" if it has reported none."""
+    reported = SiteReport.objects.filter(region=region).values_list("buckets", flat=True).first()
+    for report in reported or ():
+        if (report["bucket"], report["other_bucket"]) == (decision.other_bucket, decision.bucket):
+            return str(report["owner"])
+    return ""
+
+
+def _has_objects_of(region: str, bucket: str) -> bool:
+    buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
+    written_there = Q(origin_region=region) | Q(headers__original__region=region)
+    return ObjectVersion.objects.filter(written_there, bucket__in=buckets).exists()
+
+
+def is_common(region: str, bucket: str) -> bool:
+    """Return whether a bucket is copied to or from a region."""
+    buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
+    return (
+        main_sites.rules_to(region).filter(bucket=bucket).exists()
+        or buckets.filter(region=region).exists()
+        or _has_objects_of(region, bucket)
+    )

@@ -1,0 +1,182 @@
+"""Exchanges reports with each region that has agreed to fail-overs, and takes the next steps.
+
+Each such region and each drill has a thread, so a fail-over waits for no broker and no transfer.
+Every node fetches reports, because any of them may be asked to count a loss. One takes the steps.
+"""
+
+import logging
+import threading
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from django.conf import settings
+from django.db import transaction
+
+from cluster.errors import PeerError
+from replication.log.status import member_progress
+from replication.regions.copying.job_scheduler import is_ours
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.failover import (
+    drill_buckets,
+    drills,
+    lag_reports,
+    main_sites,
+    report_exchange,
+)
+from replication.regions.failover.core import Decision, Phase, advance
+from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
+from replication.regions.region_endpoints import DRILL, DrillStep
+from rs3gw.common import clock, identity, stopping
+from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks.declarations import background_thread
+from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.database import release_connections
+from rs3gw.storage import selectors
+
+logger = logging.getLogger(__name__)
+REPORT_SECONDS = 5.0
+STEP_SECONDS = 0.5
+COMPARE_AGAIN_MS = 3_600_000
+# By then a drill has ended, even if its node never saved a result.
+ABANDONED_SECONDS = drills.SECONDS_MAX + 120
+ROUNDS = background_thread(
+    "replication.threads.failover",
+    "Exchange reports with partner regions, and take the next steps of fail-overs.",
+    hangs_after_seconds=120,
+)
+DRILLS = background_thread(
+    "replication.threads.drill", "Run a fail-over drill.", hangs_after_seconds=ABANDONED_SECONDS
+)
+_threads: dict[str, threading.Thread] = {}
+
+
+def supervise() -> None:
+    """Start missing threads, and clean up after ended agreements and drills."""
+    run_steps(_start_region_threads, _remove_drill_buckets, _delete_obsolete_decisions)
+
+
+def _start_region_threads() -> None:
+    for region in report_exchange.partners():
+        _start_thread(f"failover {region}", partial(_watch_region, region))
+
+
+def _delete_obsolete_decisions() -> None:
+    partners = report_exchange.partners()
+    for region, known in main_sites.by_region().items():
+        for bucket in known:
+            is_stray = bucket.startswith(DRILL_PREFIX) and not selectors.find_bucket(bucket)
+            if (region not in partners or is_stray) and _is_coordinator():
+                main_sites.forget(region, bucket)
+
+
+def _start_thread(name: str, work: Callable[[], object]) -> None:
+    def run() -> None:
+        try:
+            work()
+        except Exception:
+            logger.exception("%s stopped", name)
+        finally:
+            del _threads[name]
+            release_connections()
+
+    if name not in _threads:
+        _threads[name] = threading.Thread(target=run, name=name, daemon=True)
+        try:
+            _threads[name].start()
+        except RuntimeError:
+            del _threads[name]
+            raise
+
+
+def _is_coordinator() -> bool:
+    return member_progress.is_active_member() and is_ours("failover")
+
+
+def _watch_region(region: str) -> None:
+    seen, due_at = None, 0.0
+    while not stopping.is_stopping():
+        known = main_sites.made_with(region)
+        is_urgent = any(one.phase in (Phase.HOLDING, Phase.DRAINED) for one in known.values())
+        if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_coordinator()):
+            if region not in report_exchange.partners():
+                return
+            run_records.run(ROUNDS, partial(_run_round, region), region)
+            seen, due_at = known, clock.monotonic() + REPORT_SECONDS
+        release_connections()
+        clock.sleep(STEP_SECONDS)
+
+
+def _run_round(region: str) -> None:
+    report_exchange.sync(region)
+    if _is_coordinator():
+        take_steps(region)
+    run_drills(region)
+
+
+def take_steps(region: str) -> None:
+    """Take this region's next step of each fail-over."""
+    main_sites.enforce(region)
+    known = main_sites.made_with(region).values()
+    if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
+        return
+    local, groups = lag_reports.of_region(region), defaultdict[object, list[Decision]](list)
+    for decision in (one for one in known if one.bucket in local):
+        groups[decision.at_ms, decision.main].append(decision)
+        report = local[decision.bucket]
+        was_forced = decision.phase is Phase.SWITCHED and decision.is_forced
+        has_failed = report.compared == "cancelled" or (report.compared == "done" and report.left)
+        is_due = report.compared_for != decision.at_ms or (
+            has_failed and clock.now_ms() > report.compared_ms + COMPARE_AGAIN_MS
+        )
+        if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
+            lag_reports.compare(region, report, decision.author, for_ms=decision.at_ms)
+    for group in groups.values():
+        group_reports = [local[decision.bucket] for decision in group]
+        if changed := advance(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
+            with transaction.atomic():
+                main_sites.record(region, changed)
+                for new in changed:
+                    if new.phase is Phase.DONE and main_sites.find(region, new.bucket) == new:
+                        main_sites.switch_rules_off(region, new.bucket)
+            report_exchange.sync(region)
+
+
+def run_drills(region: str) -> None:
+    """Run this node's drills, fail the interrupted ones, and order the next one by schedule."""
+    # Read first: a drill saves its result before its thread ends.
+    alive = set(_threads)
+    history = drills.history(region)
+    running = [drill for drill in history if drill.state == drills.RUNNING]
+    for drill in (one for one in running if one.name not in alive):
+        is_here = drill.node == identity.load().node_id
+        if is_here and not drill.steps:
+            _start_thread(
+                drill.name, partial(run_records.run, DRILLS, DrillRun(drill).run, drill.name)
+            )
+        elif is_here or (drill.age_seconds > ABANDONED_SECONDS and _is_coordinator()):
+            drills.save(replace(drill, state=drills.FAILED, problem=INTERRUPTED))
+    interval = drills.schedules().get(region, drills.DrillSchedule()).interval_seconds
+    is_due = interval and all(drill.age_seconds >= interval for drill in history)
+    if is_due and not running and _is_coordinator():
+        drills.start(region, author="schedule")
+
+
+def _remove_drill_buckets() -> None:
+    for bucket in selectors.list_buckets(DRILL_OWNER):
+        if not bucket.name.startswith(DRILL_PREFIX):
+            # Another region has made it. The rules and jobs of that name are not a drill's.
+            continue
+        drill = drills.find(bucket.name)
+        has_ended = drill is not None and drill.state != drills.RUNNING
+        is_abandoned = clock.now() - bucket.created_at.timestamp() > ABANDONED_SECONDS
+        if not ((has_ended or is_abandoned) and _is_coordinator()):
+            continue
+        drill_buckets.remove(drill.other_region if drill else bucket.region, bucket)
+        if drill:
+            # If the other region does not answer, it removes its copy later by itself.
+            with suppress(PeerError):
+                message = DrillStep(bucket=bucket.name, action="remove")
+                report_exchange.ask(drill.other_region, DRILL, message)

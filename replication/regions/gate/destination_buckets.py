@@ -1,0 +1,152 @@
+"""Finds the bucket into which the changes of another region's bucket go."""
+
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from replication.log import bucket_state
+from replication.log.writes import bucket_writes
+from replication.models import AppliedActor, Register
+from replication.regions import pairing_keys
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.core.shares import Share
+from replication.regions.gate import s3_rules
+from replication.regions.gate.core import bucket_admission
+from replication.regions.gate.core.bucket_admission import Holder, Refused, Source, Way
+from replication.regions.openings import services as openings
+from rs3gw.common import clock, database
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+
+_OTHER_ACCOUNTS = (
+    "SELECT 1 FROM replication_replicationregion WHERE name = %s AND NOT has_same_accounts"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """A source whose changes may reach a bucket here.
+
+    Attributes:
+        bucket: None if the name is free, so that the batch makes a copy.
+        incarnation: What the changes name here.
+        is_copy: Whether that bucket is a copy of the source. Any other bucket was here before.
+        gives_retention: Whether versions without a retention get the bucket's default.
+    """
+
+    source: Source
+    way: Way
+    bucket: Bucket | None
+    incarnation: str
+    is_copy: bool
+    gives_retention: bool
+
+    @property
+    def is_of_other_account(self) -> bool:
+        """Whether the source's account may write there only because the bucket was opened."""
+        return self.way in (Way.OPENED, Way.BY_POLICY)
+
+
+def admit(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
+    """Decide about the changes that a paired region sends for one of its buckets.
+
+    Args:
+        first: A bucket that the same batch has admitted before, and that gets the name if it is
+            free.
+    """
+    bucket = selectors.find_bucket(source.name)
+    is_known = bucket is not None and str(bucket.incarnation) == source.incarnation
+    if not is_known and (known := selectors.find_generation(source.incarnation)):
+        is_known = known.create_seq > 0
+        is_same = bucket_state.base_name(known) == source.name and known.owner == source.account
+        if is_known and not is_same:
+            return Refused("the source bucket is known there by another name or owner")
+    has_same_accounts = _has_same_account(region, source)
+    holder, holder_incarnation = None, ""
+    if bucket is not None:
+        holder = _holder(bucket, region, source.account, has_same_accounts=has_same_accounts)
+        holder_incarnation = str(bucket.incarnation)
+    elif first is not None:
+        holder, holder_incarnation = Holder.copy_of(first), first.incarnation
+    way = bucket_admission.admit(
+        source, holder, sender=region, has_same_accounts=has_same_accounts, is_known=is_known
+    )
+    if isinstance(way, Refused):
+        return way
+    if holder is None and not is_known and _may_lose_name(source):
+        return Refused(f"{source.account} must create the bucket {source.name} there first")
+    homes = {source.home_region} if holder is None else holder.home_regions
+    is_copy = way is Way.SAME_BUCKET and settings.RS3GW_REGION not in homes
+    incarnation = source.incarnation if way is Way.SAME_BUCKET else holder_incarnation
+    gives_retention = way is not Way.SAME_BUCKET or (is_copy and _has_own_default(bucket))
+    return Admitted(source, way, bucket, incarnation, is_copy, gives_retention)
+
+
+def destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
+    """Return the bucket here into which a region's changes for a name and incarnation go.
+
+    Args:
+        account: The owner of the bucket there. With it, the result is None if the changes are
+            refused. Without it, tell that region only about its own writes in the result.
+    """
+    if not account:
+        return selectors.find_bucket(name)
+    source = Source(name=name, incarnation=incarnation, account=account, home_region=region)
+    decision = admit(region, source)
+    return decision.bucket if isinstance(decision, Admitted) else None
+
+
+def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
+    """Return whether every access list of an account's objects is applied in a bucket here."""
+    if account not in ("", bucket.owner):
+        return False
+    is_own = bucket.region == settings.RS3GW_REGION
+    return not (is_own and s3_rules.known().blocks_public_acls(bucket))
+
+
+def _has_own_default(copy: Bucket | None) -> bool:
+    """Return whether a copy has a default retention that was set here, not by its source."""
+    if copy is None or not copy.versioning:
+        return False
+    if not s3_rules.known().default_retention(copy, clock.utcnow()):
+        return False
+    scopes = map(bucket_writes.setting_scope, bucket_state.undeleted_generations(copy))
+    found = Register.objects.filter(scope__in=list(scopes), name="object_lock")
+    actor = found.order_by("hlc", "actor", "seq").values_list("actor", flat=True).last()
+    return (
+        actor is not None and not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
+    )
+
+
+def _may_lose_name(source: Source) -> bool:
+    """Return whether a new bucket could be hidden, although its name is free.
+
+    A copy that returns has the creation time of its original here. If another account had the name
+    at that time, the two count as created at once, and the later one is renamed.
+    """
+    own = settings.RS3GW_REGION
+    deleted = Bucket.objects.filter(name=source.name, region=own).exclude(owner=source.account)
+    return source.home_region == own and deleted.exists()
+
+
+def _has_same_account(region: str, source: Source) -> bool:
+    """Return whether the owner of a region's bucket is the account of that name here."""
+    if database.fetch_one(_OTHER_ACCOUNTS, (region,)) is None:
+        return True
+    is_drill = source.account == DRILL_OWNER and source.name.startswith(DRILL_PREFIX)
+    return is_drill and Share.FAILOVER in pairing_keys.agreed(region)
+
+
+def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: bool) -> Holder:
+    generations = bucket_state.generations(bucket)
+    undeleted = [one for one in generations if one.delete_hlc is None] or [bucket]
+    is_own = bucket.owner == account
+    # Each batch asks, and most are for a bucket of the same account.
+    needs_opening = not (is_own and has_same_accounts)
+    return Holder(
+        owner=bucket.owner,
+        incarnations=frozenset(str(one.incarnation) for one in generations),
+        home_regions=frozenset(one.region for one in undeleted),
+        is_opened=needs_opening and openings.is_open(region, account, bucket),
+        is_opened_by_policy=not is_own and s3_rules.known().is_opened_to(bucket, account),
+    )

@@ -1,0 +1,114 @@
+"""Grants accounts the destinations of the rules that they had before grants were needed.
+
+`rs3gw check --upgrade` calls `find` on the tables of an earlier release, so that reads only
+columns which those have.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from django.apps.registry import Apps
+from django.conf import settings
+
+from replication.log import bucket_owners, registers
+from replication.log.core.owner_periods import BucketStatus
+from replication.models import (
+    BucketReplicationConfig,
+    RegionKind,
+    Register,
+    ReplicationGrant,
+    Unsent,
+)
+from replication.regions import destinations, grant_rows
+from replication.regions.core.shares import Share, register_of
+from replication.regions.grants.core import ROOT
+from rs3gw.common import clock
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EarlierRule:
+    """A rule that a release without grants has saved last.
+
+    Attributes:
+        listed_buckets: What its owner's grant must list, so that the owner can make it again.
+        owner: The account whose bucket it was made for.
+        refusal: Why nobody could make it today; "" if an admin could.
+    """
+
+    name: str
+    bucket: str
+    region: str
+    target_bucket: str
+    listed_buckets: tuple[str, ...]
+    owner: str
+    status: BucketStatus
+    refusal: str
+
+    @property
+    def earns_grant(self) -> bool:
+        """Whether its owner gets a grant; never one that an admin has changed or revoked."""
+        if self.refusal or self.status is BucketStatus.OTHER_OWNER or self.owner in ("", ROOT):
+            return False
+        rows = Register.objects.filter(
+            scope=grant_rows.GRANT_SCOPE, name=f"{self.region}/{self.owner}"
+        )
+        is_undecided = all(map(grant_rows.is_from_upgrade, rows.values_list("value", flat=True)))
+        return is_undecided and grant_rows.account_of(self.owner) == self.owner
+
+
+def find(**where: str) -> Iterator[EarlierRule]:
+    """Yield the rules of earlier releases, or those `where` columns have certain values."""
+    columns = ("name", "home", "bucket", "destination_bucket", "transforms")
+    rows = BucketReplicationConfig.objects.filter(**where)
+    for row in rows.values(*columns, "region__name", "region__kind"):
+        value = registers.read(*register_of(Share.RULES, row["name"], row["home"]))
+        if value is None or "owner_since_ms" in value:
+            continue
+        bucket, region = row["bucket"], row["region__name"]
+        target = row["destination_bucket"] or bucket
+        made_ms = int(str(value.get("places_since_ms") or value.get("created_ms", 0)))
+        owner = bucket_owners.owner_at(bucket, made_ms)
+        is_endpoint = row["region__kind"] == RegionKind.S3 or bool(value.get("region_home"))
+        # An admin may have given each account a prefix in one bucket.
+        has_prefix = any(step.get("kind") == "prefix" for step in row["transforms"])
+        yield EarlierRule(
+            name=row["name"],
+            bucket=bucket,
+            region=region,
+            target_bucket=target,
+            listed_buckets=(target,) if is_endpoint and not has_prefix else (),
+            owner=owner,
+            status=bucket_owners.status_of(bucket, owner),
+            refusal=destinations.refusal(region, target),
+        )
+
+
+def grant_destinations(**where: str) -> None:
+    """Make the grants for the rules that `find` yields, on this node; `grant_rows.send` follows."""
+    for rule in find(**where):
+        if not rule.earns_grant:
+            continue
+        grant, _ = ReplicationGrant.objects.get_or_create(
+            region=rule.region,
+            account=rule.owner,
+            defaults={"is_from_upgrade": True, "granted_at": clock.utcnow(), "unsent": Unsent.SAVE},
+        )
+        is_ended = grant.unsent == Unsent.DELETE
+        buckets = sorted({*rule.listed_buckets, *([] if is_ended else grant.buckets)})
+        if is_ended or buckets != grant.buckets:
+            grant.buckets, grant.unsent = buckets, Unsent.SAVE
+            grant.save()
+
+
+def on_rule_saved(name: str, value: registers.Value) -> None:
+    """Follow a rule that a member has saved which is not upgraded yet."""
+    is_of_member = value and value.get("saved_in", "") in ("", settings.RS3GW_REGION)
+    if value and is_of_member and "owner_since_ms" not in value:
+        grant_destinations(name=name)
+
+
+def after_migration(apps: Apps | None = None, **_: object) -> None:
+    """Make the grants for the rules that an earlier release has stored."""
+    # `migrate` may stop at the tables of an earlier release.
+    if apps is not None and grant_rows.has_tables(apps):
+        grant_destinations()

@@ -1,0 +1,86 @@
+"""Imports of buckets by REST."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import mixins, serializers
+from rest_framework.decorators import action
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from replication.jobs.api import JobViewSet
+from replication.models import CopyJob, CopyKind
+from replication.regions.copying.api import CopyJobSerializer
+from replication.regions.importing import import_jobs
+from replication.regions.importing.core.import_plan import Options, Phase
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+
+
+class ImportOptionsSerializer(Serializer):
+    """How a bucket is imported."""
+
+    source_bucket = serializers.CharField(
+        source="source",
+        max_length=63,
+        required=False,
+        help_text="Name of the bucket at the source; defaults to its name here.",
+    )
+    has_versions = serializers.BooleanField(default=False, help_text="Import all versions.")
+    reads_through = serializers.BooleanField(
+        default=True,
+        help_text="Fetch an object that has not been imported yet when a client asks for it.",
+    )
+    bytes_per_second = serializers.IntegerField(
+        default=0, min_value=0, max_value=2**50, help_text="0 for no limit."
+    )
+
+
+class ImportOrderSerializer(ImportOptionsSerializer):
+    """Which bucket to import, and how."""
+
+    bucket = serializers.CharField(max_length=63, help_text="Name of the bucket in this region.")
+    region = serializers.CharField(
+        max_length=63, help_text="Name of the S3 region that has the source bucket."
+    )
+
+
+class ImportSerializer(CopyJobSerializer):
+    """An import and its progress."""
+
+    phase = serializers.ChoiceField(
+        choices=[phase.value for phase in Phase], allow_blank=True, read_only=True
+    )
+    options = ImportOptionsSerializer(read_only=True)
+    advice = serializers.SerializerMethodField(help_text="What to do now; empty to wait.")
+
+    class Meta(CopyJobSerializer.Meta):
+        fields = [*CopyJobSerializer.Meta.fields, "phase", "options", "advice"]
+
+    def get_advice(self, job: CopyJob) -> str:
+        return import_jobs.advice_of(job)
+
+
+class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
+    """Imports of buckets from other S3 servers."""
+
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
+    queryset = CopyJob.objects.filter(kind=CopyKind.IMPORT)
+    serializer_class = ImportSerializer
+    lookup_field = "bucket"
+    lookup_value_regex = "[^/]+"
+    filterset_fields = ["state", "region"]
+
+    @operation(body=ImportOrderSerializer, answer=ImportSerializer, status=201)
+    def create(self, request: Request, data: Data) -> CopyJob:
+        """Start to import a bucket."""
+        bucket, region = data.pop("bucket"), data.pop("region")
+        options = Options(**{"source": bucket, **data})
+        author = request.user.get_username()
+        return import_jobs.start(bucket=bucket, region=region, options=options, author=author)
+
+    @extend_schema(request=None)
+    @action(detail=True, methods=["post"])
+    def finish(self, request: Request, **kwargs: Any) -> Response:
+        """Copy the last differences, then end the import and reading through."""
+        return self.changed(import_jobs.finish)

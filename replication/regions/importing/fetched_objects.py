@@ -1,0 +1,243 @@
+"""Stores the objects that an import fetches, as if the bucket's owner had written them here."""
+
+import hashlib
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from django.conf import settings
+
+from replication.jobs.pace import Pace
+from replication.log.errors import EventRefused
+from replication.log.writes import multipart_uploads, object_writes
+from replication.regions.importing.core.import_plan import (
+    Found,
+    Held,
+    Listed,
+    is_md5,
+    parts_in,
+    piece_bytes,
+)
+from rs3gw.common.crypto import keyring
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.slots import Slot
+from rs3gw.storage import blobs, rows, selectors, uploads
+from rs3gw.storage.core.checksums import multipart_etag
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
+from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
+from rs3gw.storage.uploads import upload_headers
+
+if TYPE_CHECKING:
+    from replication.regions.importing.source_bucket import Source
+
+
+class Overtaken(Rs3gwError):
+    """A client wrote or deleted the key here while it was fetched; the client's change stays."""
+
+    code = "PreconditionFailed"
+    default_message = "The key was changed here in the meantime."
+
+
+# Applies the S3 settings of a bucket to the headers of a new object.
+apply_s3_defaults: Slot[[Bucket, ObjectHeaders], ObjectHeaders] = Slot()
+
+
+def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
+    """Return headers with the owner, lock and encryption that a bucket gives its objects."""
+    return apply_s3_defaults(bucket, replace(headers, owner=bucket.owner))
+
+
+# Stores the entry of a fetched object, with its small body, in place of a client's write.
+Save = Callable[[Found, Entry, bytes | None], None]
+
+
+def _headers_of(bucket: Bucket, source_object: Found, save: Save | None) -> ObjectHeaders:
+    """Return the headers to store; an exact import encrypts what its source encrypted."""
+    encryption = {"alg": "AES256"} if save and source_object.is_encrypted else {}
+    return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
+
+
+def _data_key(headers: ObjectHeaders) -> bytes | None:
+    """Return the key that encrypts the bytes of a new object, None when they are not encrypted."""
+    wrapped = headers.encryption
+    return keyring.unwrap(wrapped["key_id"], wrapped["key"]) if wrapped else None
+
+
+class Transfer(Pace):
+    """The bandwidth limit of an import's threads, and the signal to abort their transfers."""
+
+    def __init__(self, bytes_per_second: int = 0) -> None:
+        super().__init__(lambda: bytes_per_second)
+        self.halted = threading.Event()
+
+    def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
+        return self.paced(chunks, self.halted.is_set)
+
+
+def local_state(entry: Entry | None) -> Held | None:
+    """Return the local state of a key for an import; None if it has no version."""
+    if entry is None:
+        return None
+    return Held(
+        tag=entry.etag,
+        is_deleted=entry.is_tombstone or entry.is_delete_marker,
+        mark={name: text for name, text in entry.headers.imported.items() if name != MODIFIED_MS},
+    )
+
+
+def import_version(
+    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None = None
+) -> int:
+    """Fetch a version and store it, unless its key was written here; return its size.
+
+    Raises:
+        PeerError: The source stopped answering.
+        EventRefused: The source refuses this object, or its bytes do not match its headers.
+        Overtaken: The key was changed here in the meantime.
+        Halted: The transfer was aborted; the parts that have arrived are kept.
+        Rs3gwError: The object cannot be stored.
+    """
+    if listed.is_delete:
+        condition = _unless_changed_here(bucket, listed.key)
+        object_writes.delete_object(
+            bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
+        )
+        return 0
+    first_bytes = source.first_part_bytes(listed)
+    size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
+    if part_bytes := piece_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max):
+        return _import_in_parts(source, bucket, listed, part_bytes, transfer, save=save)
+    return _import_whole(source, bucket, listed, transfer, save)
+
+
+def _import_whole(
+    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None
+) -> int:
+    """Fetch an object in one request.
+
+    If its bytes do not match the ETag, read them again: some servers have ETags that are no MD5,
+    and two reads that agree are as good.
+    """
+    key = listed.key
+    source_object, chunks = source.open(key, listed.version_id)
+    size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
+    headers = _headers_of(bucket, source_object, save)
+    body = blobs.stage(transfer.read(chunks), key=_data_key(headers))
+    try:
+        if body.size_bytes != size_bytes:
+            raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
+        is_suspect = source_object.has_md5 and is_md5(etag) and body.md5_hex != etag
+        if is_suspect and _md5_of(source.open(key, listed.version_id)[1]) != body.md5_hex:
+            raise EventRefused(f"{key}: its bytes arrived damaged")
+        # Keep the ETag, so that clients find the object unchanged.
+        body.md5_hex = etag or body.md5_hex
+        if save:
+            body.install()
+            entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
+            entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
+            save(source_object, entry, body.inline)
+        else:
+            condition = _unless_changed_here(bucket, key)
+            object_writes.put_object(
+                bucket=bucket, key=key, body=body, headers=headers, condition=condition
+            )
+        return size_bytes
+    finally:
+        body.discard()
+
+
+def _md5_of(chunks: Iterable[bytes]) -> str:
+    digest = hashlib.md5(usedforsecurity=False)
+    for chunk in chunks:
+        digest.update(chunk)
+    return digest.hexdigest()
+
+
+def _unless_changed_here(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
+    """Return a condition that refuses to replace what was written or deleted here."""
+
+    def check(_: Entry | None) -> None:
+        local = local_state(selectors.newest_entries(bucket, [key]).get(key))
+        exists = local is not None or bool(rows.read_siblings(bucket.pk, key))
+        if exists and (local is None or not local.mark):
+            raise Overtaken
+
+    return check
+
+
+def _import_in_parts(
+    source: "Source",
+    bucket: Bucket,
+    listed: Listed,
+    part_bytes: int,
+    transfer: Transfer,
+    *,
+    save: Save | None,
+) -> int:
+    """Fetch a large object in parts; after an interruption, fetch only the missing ones."""
+    source_object = source.head(listed.key, listed.version_id)
+    if source_object is None or source_object.listed != listed:
+        raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
+    upload = _open_upload(bucket, listed) or uploads.create_upload(
+        bucket=bucket,
+        new=uploads.NewUpload(
+            key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
+        ),
+    )
+    key = _data_key(upload_headers(upload))
+    sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
+    starts = range(0, listed.size_bytes, part_bytes) or range(1)
+    for number, start in enumerate(starts, start=1):
+        length = min(part_bytes, listed.size_bytes - start)
+        if sizes.get(number) == length:
+            continue
+        body = blobs.stage(transfer.read(source.read(listed, start, length)), key=key)
+        uploads.put_part(upload=upload, number=number, body=body)
+    parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
+    if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):
+        multipart_uploads.abort_upload(upload=upload)
+        raise EventRefused(f"{listed.key}: its bytes arrived damaged")
+    etags = [(part.number, part.etag) for part in parts]
+    if save:
+        gathered = multipart_uploads.gather_parts(upload.upload_id)
+        chosen = multipart_uploads.choose_parts(gathered, etags)
+        save(source_object, uploads.multipart_entry(upload, chosen), None)
+        multipart_uploads.abort_upload(upload=upload)
+        return listed.size_bytes
+    completion = multipart_uploads.Completion(
+        parts=etags,
+        checksums=lambda _: ({}, ""),
+        condition=_unless_changed_here(bucket, listed.key),
+    )
+    try:
+        multipart_uploads.complete_upload(upload=upload, completion=completion)
+    except Overtaken:
+        multipart_uploads.abort_upload(upload=upload)
+        raise
+    return listed.size_bytes
+
+
+def _parts_are_intact(
+    source: "Source", listed: Listed, parts: Sequence[UploadPart], transfer: Transfer
+) -> bool:
+    """Return whether the parts match the source's ETag.
+
+    Some servers compute ETags differently: then a second read must agree.
+    """
+    has_same_parts = parts_in(listed.tag) == len(parts)
+    if not has_same_parts or multipart_etag([part.etag for part in parts]) == listed.tag:
+        return True
+    start = 0
+    for part in parts:
+        if _md5_of(transfer.read(source.read(listed, start, part.size_bytes))) != part.etag:
+            return False
+        start += part.size_bytes
+    return True
+
+
+def _open_upload(bucket: Bucket, listed: Listed) -> MultipartUpload | None:
+    """Return the open upload of this version, if there is one."""
+    candidates = MultipartUpload.objects.filter(bucket=bucket, key=listed.key)
+    return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)

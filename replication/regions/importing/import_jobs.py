@@ -1,0 +1,472 @@
+"""Imports a bucket with a job that walks the source's listing and fetches what is missing."""
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from django.conf import settings
+
+from cluster.errors import PeerError
+from replication.core.job_state import Order
+from replication.jobs import controls
+from replication.jobs.turns import Turn
+from replication.log import job_owners
+from replication.log.core.circuit_breaker import Outcome, Permission
+from replication.log.errors import (
+    ControlError,
+    DestinationRefused,
+    EventRefused,
+    WriteIndeterminate,
+)
+from replication.log.sending import link_breakers
+from replication.log.sending.throttling import Halted
+from replication.log.writes import bucket_consistency, bucket_writes
+from replication.models import (
+    OPEN_STATES,
+    CopyJob,
+    CopyKind,
+    JobState,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions.importing.core.import_plan import (
+    Listed,
+    Options,
+    Phase,
+    Step,
+    missing_versions,
+    next_step,
+    problem_of,
+)
+from replication.regions.importing.core.version_comparison import gone, in_order, is_imported
+from replication.regions.importing.exact_versions import KeyHistory, entries_of
+from replication.regions.importing.fetched_objects import (
+    Overtaken,
+    Transfer,
+    import_version,
+    local_state,
+)
+from replication.regions.s3_endpoints.core import SIDECAR_KEY
+from replication.repair import read_repair
+from rs3gw.common.database import release_connections
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage import selectors
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+
+if TYPE_CHECKING:
+    from replication.regions.importing.source_bucket import Source
+
+# The position is saved after so many keys.
+KEYS_AT_ONCE = 50
+POLL_SECONDS = 1.0
+OBJECTS_MAX = 2_000_000_000
+NOT_READ = "cannot be read there"
+NOT_STORED = "cannot be stored here"
+GONE_THERE = "deleted at the source"
+NOT_SEARCHED = "may hide keys that were not copied"
+
+
+def start(
+    *, bucket: str, region: str, options: Options, author: str = "", is_anew: bool = False
+) -> CopyJob:
+    """Start to import a bucket; a node of the region picks the job up within seconds.
+
+    The bucket is created if it is missing, and may hold objects. With `is_anew`, an open import
+    walks its source again.
+
+    Raises:
+        ControlError: There is no such source, a bucket name is invalid, or an import is open.
+    """
+    if not ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3).exists():
+        raise ControlError(f"There is no S3 region {region!r}. Add it first, with its keys.")
+    for name in (bucket, options.source):
+        if problem := check_bucket_name(name):
+            raise ControlError(f"{name!r} is not a valid bucket name: {problem}")
+    if options.bytes_per_second < 0:
+        raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
+    target = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
+    if options.has_versions and not options.is_exact and target.versioning != "Enabled":
+        bucket_writes.put_bucket_setting(
+            bucket=target, name="versioning", value="Enabled", author=author
+        )
+    order = Order(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
+    return controls.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
+
+
+def find(bucket: str) -> CopyJob:
+    """Return the last import of a bucket; raise `ControlError` if there was none."""
+    job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket).first()
+    if job is None:
+        raise ControlError(f"Nothing was imported into {bucket!r}.")
+    return job
+
+
+def is_exact_import_open(bucket: str) -> bool:
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
+    exact = (job for job in jobs if Options.from_json(job.options).is_exact)
+    return not all(map(job_owners.is_of_former_owner, exact))
+
+
+def finish(job: CopyJob, *, author: str) -> None:
+    """Copy the source's last changes, then end the import and its read-through.
+
+    Clients must write here by now: later writes to the source are not copied.
+
+    Raises:
+        ControlError: The job has ended already, or is no import.
+    """
+    if job.kind != CopyKind.IMPORT:
+        raise ControlError(f"{job} is not an import and finishes automatically.")
+    controls.change_options(job, author, is_finishing=True)
+
+
+def advice_of(job: CopyJob) -> str:
+    """Return what an operator can do about an import now, "" to wait."""
+    if job.is_open and (loss := job_owners.loss_of(job)):
+        return f"{loss} Cancel the import."
+    is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
+    if is_waiting and not Options.from_json(job.options).is_finishing:
+        missing = f" except {job.left} that cannot be copied" if job.left else ""
+        return (
+            f"All objects are here{missing}. Switch all clients to this region, then finish the "
+            "import."
+        )
+    return ""
+
+
+@dataclass(frozen=True, slots=True)
+class _Key:
+    """One key of the source, and the versions to be fetched, the oldest first."""
+
+    newest: Listed
+    step: Step
+    wanted: Sequence[Listed]
+
+
+def is_due(job: CopyJob) -> bool:
+    """Return whether there is anything to do: not while an import waits to be finished."""
+    return job.phase != Phase.READY or Options.from_json(job.options).is_finishing
+
+
+def run_import(turn: Turn[CopyJob]) -> None:
+    """Continue an import until the turn ends.
+
+    Raises:
+        PeerError: The source fails or answers wrongly; the next turn retries.
+        Rs3gwError: This region cannot store objects now.
+    """
+    job, link = turn.job, link_breakers.of_region(turn.job.region)
+    region = ReplicationRegion.objects.filter(name=job.region).first()
+    bucket = selectors.find_bucket(job.bucket)
+    if region is None or bucket is None:
+        lost = "bucket" if bucket is None else "source"
+        turn.set_error(f"The {lost} no longer exists. Cancel the import.")
+        return
+    if link_breakers.permission(link) is Permission.WAIT:
+        retry_at = link_breakers.next_try_at(link)
+        turn.set_error(f"The link to {job.region} is not retried until {retry_at:%H:%M:%S} UTC.")
+        return
+    # The client library is large: only nodes that import load it.
+    from replication.regions.importing.source_bucket import connect
+
+    options = Options.from_json(job.options)
+    walk = _ExactWalk if options.is_exact else _Walk
+    try:
+        walk(turn, connect(region, options.source), bucket).run()
+        link_breakers.record(link, Outcome.OK)
+        turn.set_error("")
+    except PeerError as error:
+        link_breakers.record(link, link_breakers.outcome_of(error), error.message)
+        raise
+
+
+class _Walk:
+    """One turn of an import."""
+
+    def __init__(self, turn: Turn[CopyJob], source: "Source", bucket: Bucket) -> None:
+        self._turn = turn
+        self._job = turn.job
+        self._source = source
+        self._bucket = bucket
+        self._options = Options.from_json(turn.job.options)
+        self._transfer = Transfer(self._options.bytes_per_second)
+
+    def run(self) -> None:
+        if self._job.phase in ("", Phase.READY):
+            self._begin(Phase.LAST if self._job.phase else Phase.COUNT)
+        while self._turn.should_continue():
+            keys, is_last = self._page()
+            if self._job.phase == Phase.COUNT:
+                self._count(keys)
+            elif not self._copy(keys, is_last=is_last):
+                return
+            if is_last and not self._next_phase():
+                return
+
+    def _page(self) -> tuple[list[list[Listed]], bool]:
+        """Return the versions of each of the next keys, and whether those are the last keys."""
+        if self._options.has_versions:
+            return self._source.list_versions(self._job.cursor_key)
+        page, is_last = self._source.list_page(self._job.cursor_key)
+        return [[one] for one in page], is_last
+
+    def _begin(self, phase: Phase) -> None:
+        job = self._job
+        job.phase, job.cursor_key = phase.value, ""
+        job.done_objects = job.done_bytes = 0
+        job.differing = job.repaired = job.left = 0
+        job.causes, job.sample = {}, []
+        if phase in (Phase.COUNT, Phase.LAST):
+            job.worked_seconds = 0.0
+        if phase == Phase.COUNT:
+            job.total_objects = job.total_bytes = 0
+
+    def _next_phase(self) -> bool:
+        """Go on to the next phase; return whether there is anything to do in it now."""
+        if self._job.phase == Phase.COUNT:
+            self._begin(Phase.COPY)
+            self._job.worked_seconds = 0.0
+            return True
+        if self._job.phase == Phase.LAST:
+            self._turn.finish()
+            return False
+        if self._options.is_finishing:
+            self._begin(Phase.LAST)
+            return True
+        self._job.phase = Phase.READY.value
+        return False
+
+    def _count(self, keys: Sequence[Sequence[Listed]]) -> None:
+        for versions in keys:
+            self._job.total_objects += 1
+            self._job.total_bytes += sum(one.size_bytes for one in versions)
+            self._job.cursor_key = versions[-1].key
+        self._turn.save()
+        if self._job.total_objects > OBJECTS_MAX:
+            text = f"{self._job.region} lists more than {OBJECTS_MAX:,} objects."
+            raise DestinationRefused(text, Outcome.FAILED)
+
+    def _copy(self, keys: Sequence[Sequence[Listed]], *, is_last: bool) -> bool:
+        """Bring some keys up to date; return False when the turn ended before the last of them."""
+        for start in range(0, len(keys), KEYS_AT_ONCE):
+            if start and not self._turn.should_continue():
+                return False
+            chunk = keys[start : start + KEYS_AT_ONCE]
+            before = self._job.cursor_key
+            bucket_consistency.preflight(self._bucket)
+            if not self._import_all(self._plan(chunk)):
+                return False
+            if self._job.phase == Phase.LAST:
+                if not self._import_hidden(chunk):
+                    return False
+                is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
+                self._check_deleted(before, "" if is_end else chunk[-1][-1].key, chunk)
+                if self._turn.is_halted():
+                    return False
+            self._job.done_objects += len(chunk)
+            self._job.done_bytes += sum(one.size_bytes for versions in chunk for one in versions)
+            self._job.cursor_key = chunk[-1][-1].key
+            self._turn.save()
+        if not keys and is_last and self._job.phase == Phase.LAST:
+            self._check_deleted(self._job.cursor_key, "", [])
+        return not self._turn.is_halted()
+
+    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+        """Decide what to do with each key."""
+        names = [versions[-1].key for versions in keys if not problem_of(versions[-1].key)]
+        local = {
+            key: local_state(entry)
+            for key, entry in selectors.newest_entries(self._bucket, names).items()
+        }
+        planned = []
+        for versions in keys:
+            newest = versions[-1]
+            if SIDECAR_KEY.fullmatch(newest.key):
+                # rs3gw wrote this object itself, as the sidecar of a copy.
+                planned.append(_Key(newest, Step.SAME, ()))
+                continue
+            if self._options.has_versions:
+                marks = self._marks_of(newest.key) if newest.key in local else []
+                step, wanted = missing_versions(versions, local.get(newest.key), marks)
+            else:
+                step, wanted = next_step(newest, local.get(newest.key)), versions
+            planned.append(_Key(newest, step, wanted if step is Step.FETCH else ()))
+        return planned
+
+    def _marks_of(self, key: str) -> list[dict[str, str]]:
+        rows = ObjectVersion.objects.filter(bucket=self._bucket, key=key)
+        return [headers.get("imported", {}) for headers in rows.values_list("headers", flat=True)]
+
+    def _import_all(self, keys: Sequence[_Key]) -> bool:
+        """Fetch the missing versions of these keys; return False if the job was halted."""
+        for key in keys:
+            if key.step in (Step.WRITTEN_HERE, Step.DELETED_HERE):
+                self._note_difference(key.step.value, key.newest.key)
+        wanted = [key for key in keys if key.wanted]
+        for key, (size_bytes, cause) in zip(wanted, self._in_parallel(wanted), strict=True):
+            if cause == Halted.__name__:
+                return False
+            if cause == Step.SAME:
+                continue
+            self._job.sent_bytes += size_bytes
+            self._job.sent_objects += not cause
+            if cause:
+                self._note_difference(cause, key.newest.key)
+            elif self._job.phase == Phase.LAST:
+                self._job.repaired += 1
+        return True
+
+    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+        """Fetch the keys that the source hides behind these; return False if the job was halted."""
+        return True
+
+    def _note_difference(self, cause: str, key: str) -> None:
+        # Count only what an operator must look at, not keys that were changed here on purpose.
+        self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
+        self._job.note_difference(cause, self._bucket.name, key)
+
+    def _in_parallel(self, keys: Sequence[_Key]) -> list[tuple[int, str]]:
+        """Import keys in threads, and abort their transfers if the job is halted."""
+        threads = min(len(keys), settings.RS3GW_S3_REGION_CONNECTIONS)
+        if threads <= 1:
+            return [self._import_key(key) for key in keys]
+
+        def in_thread(key: _Key) -> tuple[int, str]:
+            try:
+                return self._import_key(key)
+            finally:
+                release_connections()
+
+        with ThreadPoolExecutor(threads, thread_name_prefix="import") as pool:
+            futures = [pool.submit(in_thread, key) for key in keys]
+            while wait(futures, timeout=POLL_SECONDS).not_done:
+                if self._turn.is_halted():
+                    self._transfer.halted.set()
+        return [future.result() for future in futures]
+
+    def _import_key(self, key: _Key) -> tuple[int, str]:
+        """Fetch the versions of a key; return their bytes, and the cause of a failure or "".
+
+        Raises:
+            PeerError: The source stopped answering.
+            Rs3gwError: This region cannot store objects now.
+        """
+        if problem := problem_of(key.newest.key):
+            return 0, problem
+        try:
+            return self._fetch(key)
+        except Halted:
+            return 0, Halted.__name__
+        except Rs3gwError as error:
+            cause = _cause_of(error)
+            if cause is None:
+                raise
+            return 0, cause
+
+    def _fetch(self, key: _Key) -> tuple[int, str]:
+        # Fetch what a client has just written on another node, so that the import does not
+        # replace it.
+        read_repair.prepare_read(self._bucket, key.newest.key, is_behind=True)
+        source, bucket, transfer = self._source, self._bucket, self._transfer
+        return sum(import_version(source, bucket, one, transfer) for one in key.wanted), ""
+
+    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+        """Report the copies in a key range that the source has deleted; they stay here."""
+        copies = ObjectVersion.objects.filter(
+            bucket=self._bucket, is_latest=True, state=ObjectState.LIVE, key__gt=after
+        )
+        if until:
+            copies = copies.filter(key__lte=until)
+        listed = {versions[-1].key for versions in keys}
+        rows = copies.filter(headers__has_key="imported").values_list("key", flat=True)
+        for key in rows.iterator():
+            if key not in listed:
+                self._note_difference(GONE_THERE, key)
+
+
+class _ExactWalk(_Walk):
+    """One turn of an exact import."""
+
+    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+        return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
+
+    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+        hidden = self._hidden_keys([versions[-1].key for versions in keys])
+        for start in range(0, len(hidden), KEYS_AT_ONCE):
+            chunk = hidden[start : start + KEYS_AT_ONCE]
+            if self._turn.is_halted() or not self._import_all(self._plan(chunk)):
+                return False
+        self._job.done_objects += len(hidden)
+        self._job.done_bytes += sum(one.size_bytes for versions in hidden for one in versions)
+        return True
+
+    def _hidden_keys(self, listed: Sequence[str]) -> list[list[Listed]]:
+        """Return the keys such as `a/b`, which MinIO does not list while there is an object `a`."""
+        # An empty result means something only if the same request finds a key that exists.
+        if not any(map(self._source.is_on_drives, listed[:3])):
+            if NOT_SEARCHED not in self._job.causes:
+                self._note_difference(NOT_SEARCHED, listed[0])
+            return []
+        hidden: list[list[Listed]] = []
+        with ThreadPoolExecutor(settings.RS3GW_S3_REGION_CONNECTIONS, "import") as pool:
+            for key, below in zip(listed, pool.map(self._keys_below, listed), strict=True):
+                if below is None:
+                    self._note_difference(NOT_SEARCHED, key)
+                hidden += below or []
+        return hidden
+
+    def _keys_below(self, key: str) -> list[list[Listed]] | None:
+        try:
+            return self._source.keys_below(key)
+        finally:
+            release_connections()
+
+    def _fetch(self, key: _Key) -> tuple[int, str]:
+        history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
+        history.sync(key.wanted, with_attributes=self._job.phase == Phase.LAST)
+        size_bytes = sum(one.size_bytes for one in history.fetched)
+        entries = entries_of(self._bucket, key.newest.key)
+        if all(map(is_imported, entries)):
+            return size_bytes, "" if history.fetched else Step.SAME.value
+        is_written = any(not is_imported(e) and not e.is_delete_marker for e in in_order(entries))
+        return size_bytes, (Step.WRITTEN_HERE if is_written else Step.DELETED_HERE).value
+
+    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+        """Delete the copies in a key range that the source has deleted; report those that stay."""
+        copies = ObjectVersion.objects.filter(
+            bucket=self._bucket, key__gt=after, headers__has_key="imported"
+        ).exclude(state=ObjectState.TOMBSTONE)
+        if until:
+            copies = copies.filter(key__lte=until)
+        copies = copies.exclude(key__in=[versions[-1].key for versions in keys])
+        names = copies.order_by("key").values_list("key", flat=True).distinct()
+        # If somebody has emptied the source too early, these are the only copies.
+        is_emptied = not after and not keys
+        while not self._turn.is_halted() and (
+            chunk := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
+        ):
+            for key in chunk:
+                if "/" in key and self._source.is_on_drives(key):
+                    # It is only hidden, and is updated with the key that hides it.
+                    continue
+                if not is_emptied:
+                    KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
+                if gone([], entries_of(self._bucket, key)):
+                    self._note_difference(GONE_THERE, key)
+            after = chunk[-1]
+
+
+def _cause_of(error: Rs3gwError) -> str | None:
+    """Return why one object failed, or None if the error affects all objects."""
+    if isinstance(error, WriteIndeterminate):
+        # It is stored here, and on its way to the other nodes.
+        return ""
+    if isinstance(error, Overtaken):
+        return Step.WRITTEN_HERE.value
+    is_denied = isinstance(error, DestinationRefused) and error.outcome is Outcome.CONFIG_ERROR
+    if isinstance(error, EventRefused) or is_denied:
+        # The access key may list the object but not read it.
+        return NOT_READ
+    return None if isinstance(error, PeerError) or error.retryable else NOT_STORED

@@ -1,0 +1,1 @@
+"""Predicts the effects of losing or removing nodes and regions."""

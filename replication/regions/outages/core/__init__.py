@@ -1,0 +1,1 @@
+"""Pure predictions of outages and removals."""

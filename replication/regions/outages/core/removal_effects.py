@@ -1,0 +1,197 @@
+"""Describes the effects of a node's leave, return, repair or removal, in sentences."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from cluster.core.electorate import majority
+from replication.log.core.body_placement import Load, Move
+from replication.regions.outages.core.outage_effects import Outage
+from rs3gw.common.units import format_bytes, format_duration
+
+NAMED_MAX = 3
+
+
+class Step(StrEnum):
+    """What can be done to a node."""
+
+    LEAVE = "leave"
+    RESUME = "resume"
+    REBUILD = "rebuild"
+    REMOVE = "remove"
+
+
+@dataclass(frozen=True, slots=True)
+class Effect:
+    """One thing that a step does, in a sentence; `tone` is `ok`, `info`, `warn` or `bad`."""
+
+    tone: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    """What is known before a step.
+
+    Attributes:
+        copies_before: Copies of each object that are kept now.
+        copies_after: Copies that can be kept afterwards.
+        awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
+        outage: What stops, has a single copy or cannot be read without the node.
+        seconds: How long that takes; None when no speed is known.
+        free: Free bytes on the disks of the others, if they have reported them.
+        missing: Bodies that the node itself lacks.
+        held: Bodies that it looks at when it fetches what is missing.
+    """
+
+    node_id: str
+    buckets: int = 0
+    copies_before: int = 1
+    copies_after: int = 1
+    members: int = 1
+    answering: int = 1
+    awaited_by: Sequence[str] = ()
+    outage: Outage = field(
+        default_factory=lambda: Outage(nodes=(), has_majority=True, only_there={})
+    )
+    moves: Sequence[Move] = ()
+    seconds: float | None = None
+    free: Mapping[str, int] = field(default_factory=dict)
+    missing: Load = Load()
+    held: Load = Load()
+
+    @property
+    def moved(self) -> Load:
+        total = Load()
+        for move in self.moves:
+            total = total.plus(move.load)
+        return total
+
+
+def effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
+    """Return what a step does, the most harmful first."""
+    order = ("bad", "warn", "info", "ok")
+    return tuple(sorted(_TELL[step](facts), key=lambda effect: order.index(effect.tone)))
+
+
+def _leave(facts: Facts) -> Iterator[Effect]:
+    if not facts.members:
+        yield Effect("bad", "This is the only node: its data will no longer be available.")
+        return
+    yield from _copies(facts)
+    yield from _quorum(facts)
+    yield _moved(facts, "to the others first")
+    yield from _room(facts)
+    yield Effect(
+        "ok",
+        (
+            f"{facts.node_id} leaves when the other nodes have all its data. Until then you can "
+            "cancel the leave by resuming the node."
+        ),
+    )
+
+
+def _remove(facts: Facts) -> Iterator[Effect]:
+    lost = facts.outage.only_there.get(facts.node_id, 0)
+    if lost:
+        changes = "1 change exists" if lost == 1 else f"{lost:,} changes exist"
+        yield Effect("bad", f"{changes} only on this node's disk.")
+    if facts.awaited_by:
+        names = _named(facts.awaited_by, "nodes")
+        yield Effect(
+            "bad",
+            f"{names} can then join without it. Changes that only this node and other lost nodes "
+            "had are gone for good.",
+        )
+    unreadable = facts.outage.unreadable
+    if unreadable.bodies:
+        yield Effect("bad", f"{_load(unreadable)} cannot be read: no node that answers has a copy.")
+    yield from _copies(facts)
+    yield from _quorum(facts)
+    yield _moved(facts, "between the others, to replace its copies")
+    yield from _room(facts)
+    yield Effect("info", f"If {facts.node_id} comes back, it is refused until it joins again.")
+
+
+def _resume(facts: Facts) -> Iterator[Effect]:
+    yield Effect("ok", f"{facts.node_id} stays a member and accepts new data again.")
+    yield Effect(
+        "info",
+        "Extra copies that were already made on other nodes are removed in the background.",
+    )
+
+
+def _rebuild(facts: Facts) -> Iterator[Effect]:
+    yield Effect("info", f"The node checks that {_load(facts.held)} are on its disk.")
+    known = f", {_load(facts.missing)} as far as is known now" if facts.missing.bodies else ""
+    yield Effect("info", f"Missing objects are fetched from the other nodes{known}.")
+    yield Effect("ok", "Reads and writes continue. You can pause the job.")
+
+
+_TELL = {
+    Step.LEAVE: _leave,
+    Step.REMOVE: _remove,
+    Step.RESUME: _resume,
+    Step.REBUILD: _rebuild,
+}
+
+
+def _copies(facts: Facts) -> Iterator[Effect]:
+    after = facts.copies_after
+    if after >= facts.copies_before:
+        kept = "its copy" if after == 1 else f"its {after} copies"
+        yield Effect("ok", f"Each object keeps {kept}.")
+        return
+    buckets = "1 bucket drops" if facts.buckets == 1 else f"{facts.buckets:,} buckets drop"
+    left = "a single copy" if after == 1 else f"{after} copies"
+    tone = "warn" if facts.buckets else "info"
+    yield Effect(tone, f"{buckets} from {facts.copies_before} copies of each object to {left}.")
+
+
+def _quorum(facts: Facts) -> Iterator[Effect]:
+    needed = majority(facts.members)
+    spare = facts.answering - needed
+    counted = f"A majority is then {needed} of {facts.members}"
+    if spare < 0:
+        answer = "1 answers" if facts.answering == 1 else f"{facts.answering} answer"
+        yield Effect("bad", f"{counted}, and only {answer}: quorum writes are refused.")
+    elif spare == 0:
+        yield Effect("warn", f"{counted}: no other node may fail.")
+    else:
+        yield Effect("ok", f"{counted}: {spare} more may fail.")
+    refusing = facts.outage.refusing
+    if refusing:
+        word = "refuses" if len(refusing) == 1 else "refuse"
+        yield Effect("bad", f"{_named(refusing)} {word} writes.")
+
+
+def _moved(facts: Facts, where: str) -> Effect:
+    if not facts.moved.bodies:
+        return Effect("ok", "No data has to move.")
+    size = format_bytes(facts.moved.size_bytes)
+    time = "" if facts.seconds is None else f", about {format_duration(max(1, facts.seconds))}"
+    return Effect("info", f"{size} move {where}{time}.")
+
+
+def _room(facts: Facts) -> Iterator[Effect]:
+    gets: dict[str, int] = {}
+    for move in facts.moves:
+        gets[move.taker] = gets.get(move.taker, 0) + move.load.size_bytes
+    for node_id, size_bytes in sorted(gets.items()):
+        free = facts.free.get(node_id)
+        if free is not None and free < size_bytes:
+            yield Effect(
+                "bad",
+                f"{node_id} has {format_bytes(free)} free and would get "
+                f"{format_bytes(size_bytes)}: free some space there first.",
+            )
+
+
+def _load(load: Load) -> str:
+    word = "body" if load.bodies == 1 else "bodies"
+    return f"{load.bodies:,} {word} ({format_bytes(load.size_bytes)})"
+
+
+def _named(names: Sequence[str], things: str = "buckets") -> str:
+    more = len(names) - NAMED_MAX
+    return ", ".join(names[:NAMED_MAX]) + (f" and {more} more {things}" if more > 0 else "")

@@ -1,0 +1,132 @@
+"""Collects the facts that predict the effects of a node's leave, return, repair or removal."""
+
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+from django.db.models import Max
+
+from cluster import conf
+from cluster import selectors as cluster_selectors
+from cluster.core.electorate import Electorate
+from cluster.core.node import Lifecycle, Liveness, NodeInfo
+from replication.log.core import body_placement as core
+from replication.log.core.body_placement import Load, Plan
+from replication.log.errors import ControlError
+from replication.models import DestinationKind, Lane
+from replication.regions.outages import simulator
+from replication.regions.outages.core.outage_effects import without_nodes
+from replication.regions.outages.core.removal_effects import Effect, Facts, Step, effects
+from replication.repair.healing import body_health
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Prospect:
+    """What a step would do.
+
+    Attributes:
+        effects: The most harmful first.
+        seconds: How long moving the data takes; None if no speed is known.
+        refusing: Buckets that refuse writes afterwards.
+    """
+
+    effects: tuple[Effect, ...]
+    moved: Load
+    seconds: float | None
+    refusing: tuple[str, ...]
+    has_majority: bool
+
+
+def steps_of(node: NodeInfo) -> tuple[Step, ...]:
+    """Return what can be done to a node from here; a node that answers must do it itself."""
+    if not conf.is_enabled():
+        return ()
+    if not node.is_self:
+        is_removable = node.liveness == Liveness.FAILED or node.awaits is not None
+        return (Step.REMOVE,) if is_removable else ()
+    if node.lifecycle == Lifecycle.LEAVING:
+        return (Step.RESUME,)
+    return (Step.LEAVE, Step.REBUILD) if node.lifecycle == Lifecycle.ACTIVE else ()
+
+
+def check(node_id: str, step: Step) -> None:
+    """Raise `ControlError` if there is no such node, or this node cannot take the step for it."""
+    node = cluster_selectors.member(node_id)
+    if node is None:
+        raise ControlError(f"No node {node_id} is in the cluster.")
+    if step not in steps_of(node):
+        raise ControlError(_why_not(node, step))
+
+
+def prospect(node_id: str, step: Step) -> Prospect:
+    """Return what a step would do to a node and its region; raises the errors of `check`."""
+    check(node_id, step)
+    is_departure = step in (Step.LEAVE, Step.REMOVE)
+    facts = _facts_without(node_id, step) if is_departure else Facts(node_id=node_id)
+    if step is Step.REBUILD:
+        held = body_health.preview().before.get(node_id, Load())
+        facts = replace(facts, held=held, missing=body_health.summary().missing)
+    return Prospect(
+        effects=effects(step, facts),
+        moved=facts.moved,
+        seconds=facts.seconds,
+        refusing=facts.outage.refusing,
+        has_majority=cluster_selectors.is_quorum_available(),
+    )
+
+
+def _why_not(node: NodeInfo, step: Step) -> str:
+    if not conf.is_enabled():
+        return "The cluster is switched off: set RS3GW_CLUSTER_ENABLED=true."
+    if node.is_self:
+        return f"{node.node_id} is {node.state}: this action is not possible in that state."
+    if step is Step.REMOVE:
+        return (
+            f"{node.node_id} still answers: only a failed node can be removed. Make it leave the "
+            "cluster instead."
+        )
+    return (
+        f"Only {node.node_id} itself can do that: open its admin at "
+        f"{node.admin_url or node.address}."
+    )
+
+
+def _facts_without(node_id: str, step: Step) -> Facts:
+    """Return what is known of the region without a node."""
+    now = simulator.region_facts()
+    after = core.without(now.plan, node_id)
+    counted = now.electorate.current - {node_id}
+    # A node that leaves copies its bodies to the others first, so they count as placed there.
+    remaining = replace(
+        now, electorate=Electorate(current=counted), plan=after if step is Step.LEAVE else now.plan
+    )
+    factor = settings.RS3GW_REPLICATION_FACTOR
+    moves = tuple(core.moves(now.shards, now.plan, after, factor)) if after.members else ()
+    size_bytes = sum(move.load.size_bytes for move in moves)
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
+    rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]
+    return Facts(
+        node_id=node_id,
+        buckets=len(now.buckets),
+        copies_before=_copies(now.plan, factor),
+        copies_after=_copies(after, factor),
+        members=len(counted),
+        answering=len(counted & now.reachable),
+        awaited_by=tuple(
+            node.node_id
+            for node in cluster_selectors.members()
+            if node.awaits is not None and node_id in node.awaits.nodes
+        ),
+        outage=without_nodes([node_id], remaining),
+        moves=moves,
+        seconds=size_bytes / rate if rate else None,
+        free={
+            node.node_id: node.disk_free_bytes
+            for node in cluster_selectors.members()
+            if node.disk_free_bytes is not None
+        },
+    )
+
+
+def _copies(plan: Plan, factor: int) -> int:
+    takers = sum(member.weight > 0 for member in plan.members)
+    return min(factor or takers, takers)

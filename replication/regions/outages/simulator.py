@@ -1,0 +1,156 @@
+"""The outage simulator: what this region could still do without some nodes or regions."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import timedelta
+
+from django.conf import settings
+from django.db.models import Sum
+
+from cluster import selectors as cluster_selectors
+from cluster.conf import default_write_mode
+from replication.log import body_holders
+from replication.log.errors import ControlError
+from replication.log.status import selectors
+from replication.log.writes import bucket_consistency
+from replication.models import DestinationKind, Lane, MemberFrontier, ReplicationEventRecord
+from replication.regions.outages.core.outage_effects import (
+    Backlog,
+    BucketFacts,
+    Outage,
+    RegionFacts,
+    RegionOutage,
+    without_nodes,
+    without_region,
+)
+from replication.repair.healing import body_health
+from rs3gw.common import clock, identity
+from rs3gw.storage import selectors as storage
+from rs3gw.storage.models import Bucket
+
+RATE_WINDOW = timedelta(minutes=5)
+LASTS_SECONDS_MAX = 30 * 86_400
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """The predicted effects of an outage.
+
+    Attributes:
+        region: The effects of losing the named members.
+        weakest: The effects of losing each single member that is up.
+        regions: What each named remote region would miss.
+    """
+
+    region: Outage
+    weakest: tuple[Outage, ...]
+    regions: tuple[RegionOutage, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Parts:
+    """The nodes and regions that a simulated outage can include; `silent` nodes are down now."""
+
+    nodes: tuple[str, ...]
+    silent: tuple[str, ...]
+    regions: tuple[str, ...]
+
+
+def parts() -> Parts:
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
+    nodes = sorted(node.node_id for node in cluster_selectors.members())
+    up = {node.node_id for node in cluster_selectors.routable()}
+    return Parts(
+        nodes=tuple(nodes),
+        silent=tuple(name for name in nodes if name not in up),
+        regions=tuple(
+            lanes.order_by("destination").values_list("destination", flat=True).distinct()
+        ),
+    )
+
+
+def simulate(
+    *, nodes: Collection[str] = (), regions: Collection[str] = (), lasts_seconds: float = 3600.0
+) -> Answer:
+    """Predict the effects of losing these members and remote regions.
+
+    Raises:
+        ControlError: One of them is not known, or the outage lasts too long.
+    """
+    members = {node.node_id for node in cluster_selectors.members()}
+    backlogs = _backlogs()
+    unknown = (set(nodes) - members) | (set(regions) - set(backlogs))
+    if unknown:
+        known = ", ".join(sorted(members | set(backlogs)))
+        raise ControlError(f"There is no {', '.join(sorted(unknown))} here, only {known}.")
+    if not 0 <= lasts_seconds <= LASTS_SECONDS_MAX:
+        raise ControlError("The duration must be between 0 seconds and 30 days.")
+    facts = region_facts()
+    return Answer(
+        region=without_nodes(nodes, facts),
+        weakest=tuple(without_nodes([node_id], facts) for node_id in sorted(facts.reachable)),
+        regions=tuple(
+            without_region(backlogs[name], lasts_seconds=lasts_seconds) for name in sorted(regions)
+        ),
+    )
+
+
+def region_facts() -> RegionFacts:
+    return RegionFacts(
+        electorate=cluster_selectors.electorate(),
+        reachable=frozenset(node.node_id for node in cluster_selectors.routable()),
+        buckets=tuple(map(_bucket_facts, storage.list_buckets())),
+        shards=body_health.shard_loads(),
+        plan=body_holders.current(),
+        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
+        only_there=_only_there(),
+    )
+
+
+def _bucket_facts(bucket: Bucket) -> BucketFacts:
+    modes = bucket_consistency.of(bucket)
+    return BucketFacts(
+        name=bucket.name,
+        mode=modes.write or default_write_mode(),
+        degrade_after_seconds=modes.degrade_after_seconds,
+    )
+
+
+def _backlogs() -> dict[str, Backlog]:
+    """Return what waits for each remote region, from the lanes of this node."""
+    since = clock.utcnow() - RATE_WINDOW
+    written = ReplicationEventRecord.objects.filter(created_at__gte=since).aggregate(
+        total=Sum("body_size_bytes")
+    )
+    rate = float(written["total"] or 0) / RATE_WINDOW.total_seconds()
+    backlogs: dict[str, Backlog] = {}
+    for status in selectors.lanes_overview():
+        lane = status.lane
+        if lane.destination_kind != DestinationKind.REGION:
+            continue
+        total = backlogs.get(lane.destination, Backlog(destination=lane.destination))
+        backlogs[lane.destination] = Backlog(
+            destination=lane.destination,
+            changes=total.changes + status.pending + status.retrying,
+            size_bytes=total.size_bytes + status.pending_bytes,
+            age_seconds=max(total.age_seconds, status.lag_seconds),
+            written_bytes_per_second=rate,
+            rate_bytes_per_second=max(total.rate_bytes_per_second, lane.peak_bytes_per_second),
+        )
+    return backlogs
+
+
+def _only_there() -> dict[str, int]:
+    """Return how many changes exist only on each member, as last reported."""
+    own_id = identity.load().node_id
+    reported = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}
+    own = selectors.frontiers()
+    reported[own_id] = identity.load().actor, {str(actor): seq for actor, seq in own.items()}
+    counts: dict[str, int] = {}
+    for node_id, (actor, frontiers) in reported.items():
+        for text, seq in frontiers.items():
+            if int(text) & ~0xFF != actor:
+                continue
+            others = [int(f.get(text, 0)) for name, (_, f) in reported.items() if name != node_id]
+            counts[node_id] = counts.get(node_id, 0) + max(0, int(seq) - max(others, default=0))
+    return counts

@@ -1,0 +1,1 @@
+"""Pauses all replication to other regions."""

@@ -1,0 +1,82 @@
+"""Pause and resume all that the nodes of this region send to other regions.
+
+A pause is part of the region's register. Each node ends it by its own clock and writes no register
+then, so a node that was down cannot overwrite a later pause.
+"""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+
+from cluster import selectors as cluster
+from replication.core.pause import Pause
+from replication.log import registers
+from replication.log.errors import ControlError
+from replication.log.sending import link_breakers
+from replication.log.writes.register_writes import put_register
+from replication.models import ReplicationRegion
+from replication.regions.core.shares import Share, register_of
+from rs3gw.common import clock
+
+LONGEST = timedelta(days=90)
+Regions = Sequence[ReplicationRegion]
+
+
+def pause(
+    regions: Regions, *, author: str, until: datetime | None = None, reason: str = ""
+) -> None:
+    """Pause regions; changes wait in the log. An end or a reason replaces a running pause."""
+    now = clock.utcnow()
+    if not regions:
+        raise ControlError("Nothing is replicated to another region, so there is nothing to pause.")
+    if not (until or reason or any(region.is_enabled for region in regions)):
+        raise ControlError(f"{regions[0].name} is paused.")
+    if until and not now < until <= now + LONGEST:
+        raise ControlError("A pause must end within the next 90 days, such as tomorrow 06:00.")
+    if until and (older := cluster.nodes_without("timed-pauses")):
+        raise ControlError(
+            f"The older release on {', '.join(older)} cannot end a pause automatically. Leave the "
+            "end time empty and resume by hand, or upgrade first."
+        )
+    wanted = Pause(author, now, until and until.astimezone(UTC), reason)
+    _write(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)
+
+
+def resume(regions: Regions, *, author: str) -> None:
+    paused = [region for region in regions if not region.is_enabled]
+    if not paused:
+        raise ControlError(f"{regions[0].name if regions else 'Replication'} is not paused.")
+    _write(paused, {"is_enabled": True}, author)
+
+
+def _write(regions: Regions, change: dict[str, object], author: str) -> None:
+    values = {}
+    for region in regions:
+        register = register_of(Share.REGIONS, region.name, region.home)
+        if (value := registers.read(*register)) is None:
+            raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
+        values[register] = {name: item for name, item in value.items() if name != "pause"} | change
+    for (scope, name), changed in values.items():
+        put_register(scope=scope, name=name, value=changed, author=author)
+
+
+def state(region: ReplicationRegion | None, *, is_enabled: bool, author: str) -> dict[str, object]:
+    """Return the fields of a register that is saved for another reason; a running pause stays."""
+    if is_enabled:
+        return {"is_enabled": True}
+    running = region.pause if region else None
+    return {"is_enabled": False, "pause": running or Pause(author, clock.utcnow()).to_json()}
+
+
+def current() -> dict[str, Pause]:
+    """Return the pause of each paused region."""
+    paused = ReplicationRegion.objects.filter(is_enabled=False)
+    complete = paused.exclude(sealed_pairing_key="", sealed_credentials="")
+    return {name: Pause.from_json(value) for name, value in complete.values_list("name", "pause")}
+
+
+def end_expired() -> None:
+    for name, running in current().items():
+        if running.is_over(clock.utcnow()):
+            same = ReplicationRegion.objects.filter(name=name, pause=running.to_json())
+            same.update(is_enabled=True, pause=None)
+            link_breakers.probe_soon(link_breakers.of_region(name))

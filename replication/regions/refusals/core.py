@@ -1,0 +1,153 @@
+"""What a refusal says, where and when it is stored, and when its changes are sent again.
+
+A paired region can name any number of buckets, and a register is never removed. So each region
+has `SLOTS` registers, which its refusals take turns in.
+"""
+
+import zlib
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from replication.core import failure_causes
+from replication.core.failure_causes import Cause
+
+SLOTS = 100
+# This is no failure: the sender's setting has no effect here, and nobody must act.
+SETTINGS_STAY = "settings_stay"
+# The gate's message for a delete that the sender need not repeat: history is there to outlast it.
+KEPT_BY_HISTORY = "the bucket's history protects it"
+# The end of the reason of a copy job that makes up for a refusal.
+NO_LONGER_REFUSED = "no longer refuses the bucket"
+# A refusal that has not happened again for this long is not shown.
+LIFETIME = timedelta(days=7)
+REWRITE_AFTER = timedelta(minutes=15)
+# With all slots in use, a refusal keeps its slot at least this long.
+REPLACE_AFTER = timedelta(hours=1)
+RESEND_SECONDS_MIN = 15.0
+RESEND_SECONDS_MAX = 600.0
+CLEARINGS_MAX = 3
+
+
+def is_problem(cause: str, message: str) -> bool:
+    """Return whether a refusal leaves changes parked at the sender, so that somebody must act."""
+    return cause != SETTINGS_STAY and message != KEPT_BY_HISTORY
+
+
+def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
+    """Return what the receiving region has refused, as a headline."""
+    sender = f"{account} in {region}" if account else region
+    if cause == Cause.NOT_ALLOWED:
+        return f"Changes from {sender} to the bucket {bucket} are refused"
+    if cause == Cause.LOCKED:
+        return f"Changes from {sender} to protected versions in {bucket} were refused"
+    if cause == SETTINGS_STAY:
+        return f"Access settings from {sender} were not applied to {bucket}"
+    return f"Changes from {sender} to the bucket {bucket} were refused"
+
+
+def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) -> str:
+    """Return what people in the receiving region can do.
+
+    Args:
+        owner: The owner of the bucket here; None if there is no such bucket.
+        may_write: Whether the bucket is the sending account's own, or opened to it.
+    """
+    if cause == Cause.LOCKED:
+        return (
+            "A lock or the bucket's history protects these versions, so they stay as they are. If "
+            f"nobody meant to remove them, find out who tried to in {region}."
+        )
+    if cause == SETTINGS_STAY:
+        return (
+            "The objects arrive. The bucket's policy, access lists and public access block are set "
+            "only in this region; change them here if they should be the same."
+        )
+    if owner is None:
+        return (
+            "No bucket has this name here, and none was created. If the copy is wanted, create a "
+            f"bucket and open it to that account. Otherwise have the rule changed in {region}."
+        )
+    if may_write:
+        return (
+            "The account may write to this bucket, but these changes were not allowed. Check the "
+            f"bucket's policy, or have the rule changed in {region}."
+        )
+    return (
+        f"The bucket belongs to {owner} of this region. If the copy is wanted, open the bucket to "
+        f"the sending account. Otherwise have the rule changed in {region}."
+    )
+
+
+def describe(cause: str, message: str, *, region: str) -> str:
+    """Return for people in the sending region why `region` refuses changes, and what to do."""
+    advice = failure_causes.advice_on(cause)
+    said = f": {message.rstrip('.')}" if message else ""
+    return f"{advice.title(region)}{said}. {advice.fix}"
+
+
+def choose_slot(identity: str, used: Mapping[int, datetime], now: datetime) -> int | None:
+    """Return the slot for a new refusal; None if all have recent ones.
+
+    The search starts from the identity, so nodes that record the same refusal at once choose the
+    same slot, and different refusals rarely meet.
+
+    Args:
+        used: The slots in use, each with the last time of its refusal.
+    """
+    start = zlib.crc32(identity.encode())
+    for step in range(SLOTS):
+        slot = (start + step) % SLOTS
+        if slot not in used or now - used[slot] > LIFETIME:
+            return slot
+    oldest = min(used, key=used.__getitem__)
+    return oldest if now - used[oldest] > REPLACE_AFTER else None
+
+
+def is_rewrite_due(*, stored_count: int, new_count: int, stored_age: timedelta) -> bool:
+    """Return whether to store a refusal again: after some time, or at ten times its count."""
+    return stored_age >= REWRITE_AFTER or new_count >= 9 * stored_count
+
+
+class Clearings:
+    """Limits how often accepted changes end a refusal.
+
+    A policy may allow some changes of an account and refuse others. The refusal must then stay, or
+    each batch would write a register.
+    """
+
+    def __init__(self) -> None:
+        self._recent: list[tuple[datetime, object]] = []
+
+    def take(self, key: object, now: datetime) -> bool:
+        """Return whether a refusal may be ended now, and count that."""
+        recent = [(at, one) for at, one in self._recent if now - at < REWRITE_AFTER]
+        is_allowed = sum(one == key for _, one in recent) < CLEARINGS_MAX
+        self._recent = [*recent, (now, key)] if is_allowed else recent
+        return is_allowed
+
+    def clear(self) -> None:
+        self._recent = []
+
+
+class Resends:
+    """Limits how often refused changes are sent again: each wait is twice the one before."""
+
+    def __init__(self) -> None:
+        # When each bucket may be sent again, and how often it was.
+        self._next: dict[object, tuple[float, int]] = {}
+
+    def take(self, key: object, now: float) -> int:
+        """Count a resend and return its number, from 1 on; return 0 if it is too early for one."""
+        self._next = {k: one for k, one in self._next.items() if now < one[0] + RESEND_SECONDS_MAX}
+        due_at, count = self._next.get(key, (now, 0))
+        if now < due_at:
+            return 0
+        wait_seconds = min(RESEND_SECONDS_MAX, RESEND_SECONDS_MIN * 2 ** min(count, 16))
+        self._next[key] = (now + wait_seconds, count + 1)
+        return count + 1
+
+    def forget(self, key: object) -> None:
+        self._next.pop(key, None)
+
+    def clear(self) -> None:
+        self._next.clear()

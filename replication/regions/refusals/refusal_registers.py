@@ -1,0 +1,30 @@
+"""Stores a refusal on all nodes of this region, or on this one alone during an upgrade."""
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.writes.register_writes import put_register
+from rs3gw.storage import commit
+
+FEATURE = "gate"
+TEXT_CHARS_MAX = 1024
+
+
+def older_nodes() -> list[str]:
+    """Return the nodes of this region whose release does not know refusals."""
+    return cluster.nodes_without(FEATURE)
+
+
+def store(
+    scope: str, name: str, value: registers.Value, apply: registers.Apply, *, author: str = ""
+) -> None:
+    """Write a register whose scope is applied by `apply`; it does not wait for other nodes."""
+    if older_nodes():
+        # An older node would refuse the register, and its lane would show a problem.
+        commit.run(lambda: apply(name, value))
+    else:
+        put_register(scope=scope, name=name, value=value, author=author)
+
+
+def storable(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
+    """Return a text of another region as every database can store it."""
+    return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()

@@ -1,0 +1,1 @@
+"""Replication rules: saving, previews and revisions."""

@@ -1,0 +1,135 @@
+"""What a rule would do, shown beside its form while it is written."""
+
+from dataclasses import replace
+from typing import Any
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.template.loader import render_to_string
+from django.urls import URLPattern, path
+from django.views.decorators.http import require_POST
+
+from replication.core.rules import Left, Rule
+from replication.log.errors import ControlError
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.rules import rule_writes
+from replication.regions.rules.admin.filter_field import FilterWidget, editors_context
+from replication.regions.rules.core.filter_conditions import Conditions
+from replication.regions.rules.core.rule_wording import SINCE
+from replication.regions.rules.rule_draft import parse_tags, preview_draft
+from replication.regions.sync_status.rule_states import states
+from rs3gw.common import clock, hlc
+from rs3gw.common.web.admin import AdminMixin
+from rs3gw.common.web.pages import respond
+
+# The form asks at every pause in typing, so the limit is lower than for REST.
+SECONDS_MAX = 0.7
+KEY_CHARS_MAX = 1024
+NEW_NAME = "new-rule"
+
+
+class RulePreviewMixin(AdminMixin):
+    """Adds the preview to the admin of rules."""
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(require_POST(self.preview_view))
+        name = "replication_bucketreplicationconfig_preview"
+        return [path("preview/", view, name=name), *super().get_urls()]
+
+    def preview_view(self, request: HttpRequest) -> HttpResponse:
+        """Return what the form's rule would do; nothing is saved."""
+        stored = self.get_object(request, request.GET.get("rule") or "0")
+        if not self.has_view_permission(request, stored):
+            raise PermissionDenied
+        context: dict[str, Any] = {"title": "What the rule would do"}
+        try:
+            context |= self._preview(request, stored)
+        except ControlError as error:
+            context["missing"] = [("", [error.message])]
+        if "HX-Request" not in request.headers:
+            return respond(request, "replication/rule_preview.html", context)
+        parts = [
+            render_to_string("replication/_rule_preview.html", context),
+            render_to_string("replication/_rule_details.html", {**context, "is_apart": True}),
+            _other_editor(request),
+        ]
+        return HttpResponse("".join(parts))
+
+    def render_change_form(
+        self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
+    ) -> HttpResponse:
+        """Add why the destination refuses the saved rule's changes, if it does."""
+        saved = self.get_object(request, context.get("object_id") or "0")
+        if saved is not None:
+            context["refusal"] = states([saved])[saved.pk].refusal
+        return super().render_change_form(request, context, *args, **kwargs)
+
+    def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
+        """Choose the region of a new rule where there is only one."""
+        regions = list(ReplicationRegion.objects.values_list("pk", flat=True)[:2])
+        only: dict[str, Any] = {"region": regions[0]} if len(regions) == 1 else {}
+        return {**only, **super().get_changeform_initial_data(request)}
+
+    def _preview(
+        self, request: HttpRequest, stored: BucketReplicationConfig | None
+    ) -> dict[str, Any]:
+        """Return the preview of the posted rule, or the errors of its form."""
+        if stored is not None and not self.has_change_permission(request, stored):
+            # A read-only user has no form.
+            rule = stored.to_rule()
+        else:
+            data = request.POST.copy()
+            data["name"] = data.get("name") or NEW_NAME
+            # The preview lists the copies that would no longer match; it needs no decision.
+            data["left"] = data.get("left") or Left.KEEP.value
+            form = self.get_form(request, stored, change=stored is not None)(data, instance=stored)
+            # The name is validated when the rule is saved.
+            if invalid := [name for name in form.errors if name != "name"]:
+                return {"missing": [(_label(form, name), form.errors[name]) for name in invalid]}
+            rule = _rule_of(form)
+        draft = preview_draft(
+            rule,
+            key=request.POST.get("try-key", "").replace("\0", "")[:KEY_CHARS_MAX],
+            tags=parse_tags(request.POST.get("try-tags", "")),
+            seconds_max=SECONDS_MAX,
+        )
+        not_in_s3 = draft.calls.s3.unsaid
+        return {"draft": draft, "not_in_s3": [label_of(name) for name in not_in_s3]}
+
+
+def _label(form: Any, name: str) -> str:
+    field = form.fields.get(name)
+    return "" if field is None else str(field.label or name.replace("_", " ")).capitalize()
+
+
+def label_of(name: str) -> str:
+    """Return what the form calls an option of a rule."""
+    if name == SINCE:
+        return "only new objects since"
+    field: Any = BucketReplicationConfig._meta.get_field(name)
+    return str(field.verbose_name)
+
+
+def _rule_of(form: Any) -> Rule:
+    """Return the rule that a form asks for, or raise `ControlError`."""
+    row = form.instance
+    rule, _ = rule_writes.checked_rule(
+        name=row.name or NEW_NAME, bucket=row.bucket, region=row.region, **row.to_rule().options()
+    )
+    if form.cleaned_data.get("copies_existing"):
+        return rule
+    return replace(rule, since_hlc=row.since_hlc or hlc.pack(clock.now_ms()))
+
+
+def _other_editor(request: HttpRequest) -> str:
+    """Render the filter's inactive editor with the value of the active one."""
+    widget = FilterWidget()
+    if widget.value_omitted_from_data(request.POST, request.FILES, "filter"):
+        return ""
+    value = widget.value_from_datadict(request.POST, request.FILES, "filter")
+    context = {"name": "filter", "id": "id_filter", "is_apart": True, **editors_context(value)}
+    if isinstance(value, Conditions):
+        return render_to_string("replication/_filter_json.html", context)
+    if context["is_readable"]:
+        return render_to_string("replication/_filter_lines.html", context)
+    return ""

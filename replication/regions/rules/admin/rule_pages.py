@@ -1,0 +1,345 @@
+"""Bucket rules, which lead to remote regions, in the admin."""
+
+import math
+from functools import partial
+from typing import Any
+
+from django import forms
+from django.contrib import admin, messages
+from django.contrib.admin.widgets import RelatedFieldWidgetWrapper
+from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse
+from django.urls import URLPattern, path, reverse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from django.views.decorators.http import require_POST
+
+from replication.core.filters import ReplicationFilter
+from replication.core.job_state import Order
+from replication.core.rules import OPTION_NAMES, Left
+from replication.jobs import controls
+from replication.jobs.admin import change_all
+from replication.log.admin.schedule_field import ScheduleField
+from replication.log.core.owner_periods import BucketStatus, describe
+from replication.log.errors import ControlError
+from replication.log.writes import bandwidth_limits
+from replication.models import BucketReplicationConfig, CopyKind
+from replication.regions.rules import rule_preview, rule_writes
+from replication.regions.rules.admin.filter_field import FilterField
+from replication.regions.rules.admin.preview_panel import RulePreviewMixin
+from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
+from replication.regions.rules.core.rule_wording import describe_filter
+from replication.regions.sync_status.rule_states import states
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.form_fields import DurationField, JsonField, RateField
+from rs3gw.common.web.pages import redirect_back
+from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.storage import selectors
+
+_NAME = "replication_bucketreplicationconfig"
+COLUMNS = ["name", "route", "objects", "status", "pause_button", "lag", "problem"]
+BANDWIDTH_FIELDS = ["priority_class", "bandwidth_bytes_per_second", "schedule"]
+BUCKET_BADGES = {
+    BucketStatus.NOT_CREATED: "No bucket yet",
+    BucketStatus.DELETED: "Bucket deleted",
+    BucketStatus.OTHER_OWNER: "Bucket has another owner",
+}
+BUCKET_ADVICE = {
+    BucketStatus.NOT_CREATED: "The rule applies to the first bucket that gets this name.",
+    BucketStatus.DELETED: "The rule applies again if the same account creates the bucket again.",
+    BucketStatus.OTHER_OWNER: "The rule does not copy the new bucket. To copy it, add a new rule.",
+}
+Rules = QuerySet[BucketReplicationConfig]
+
+
+class RuleListMixin(AdminMixin):
+    """Shows the state of each rule in the list."""
+
+    list_title = "Rules"
+
+    class Media:
+        css = {"all": ["console/rules.css"]}
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(require_POST(self.pause_view))
+        route = "<int:rule_id>/<str:action>-now/"
+        return [path(route, view, name=f"{_NAME}_steer"), *super().get_urls()]
+
+    def get_changelist_instance(self, request: HttpRequest) -> Any:
+        """Load the states of all rules on the page at once."""
+        page = super().get_changelist_instance(request)
+        by_id = states(page.result_list)
+        for rule in page.result_list:
+            rule.state = by_id[rule.pk]
+        return page
+
+    def get_list_display(self, request: HttpRequest) -> Any:
+        """Hide the buttons from read-only users."""
+        may_change = self.has_change_permission(request)
+        return [name for name in COLUMNS if name != "pause_button" or may_change]
+
+    @admin.display(description="Objects")
+    def objects(self, rule: BucketReplicationConfig) -> SafeString | str:
+        text = describe_filter(ReplicationFilter.from_json(rule.filter))
+        return long_text(text[:1].upper() + text[1:] if text else "All")
+
+    @admin.display(description="From and to", ordering="bucket")
+    def route(self, rule: BucketReplicationConfig) -> str:
+        is_renamed = rule.destination_bucket not in ("", rule.bucket)
+        there = f"/{rule.destination_bucket}" if is_renamed else ""
+        return f"{rule.bucket} → {rule.region.name}{there}"
+
+    @admin.display(description="State", ordering="is_enabled")
+    def status(self, rule: Any) -> SafeString:
+        state = self._badge(rule)
+        return format_html("{} shared by {}", state, rule.home) if rule.home else state
+
+    def _badge(self, rule: Any) -> SafeString:
+        if label := BUCKET_BADGES.get(rule.state.bucket_status):
+            return badge(label, "off")
+        if not rule.is_enabled:
+            return badge("Off", "off")
+        if not rule.region.is_enabled:
+            return badge("Region is paused", "warn")
+        if rule.is_paused:
+            return badge(f"Paused, {rule.state.waiting:,} wait", "warn")
+        if rule.state.parked:
+            return badge(f"{rule.state.parked:,} need you", "bad")
+        if rule.state.problem:
+            return badge("Failing", "bad")
+        if rule.state.waiting:
+            return badge(f"Copying, {rule.state.waiting:,} wait", "ok")
+        return badge("Up to date", "ok")
+
+    @admin.display(description="Lag")
+    def lag(self, rule: Any) -> str:
+        return format_duration(rule.state.lag_seconds) if rule.state.lag_seconds else "–"
+
+    @admin.display(description="Last failure")
+    def problem(self, rule: Any) -> SafeString | str:
+        return long_text(rule.state.problem)
+
+    @admin.display(description="Pause")
+    def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
+        if not rule.is_enabled:
+            return "–"
+        action = "resume" if rule.is_paused else "pause"
+        url = reverse(f"admin:{_NAME}_steer", args=[rule.pk, action])
+        button = '<button class="small" formaction="{0}" aria-label="{1} {2}">{1}</button>'
+        return format_html(button, url, action.capitalize(), rule.name)
+
+    def pause_view(self, request: HttpRequest, rule_id: int, action: str) -> HttpResponse:
+        """Pause or resume a rule, and return to the list."""
+        rule = self.get_object(request, str(rule_id))
+        is_known = action in ("pause", "resume")
+        if rule is None or not is_known or not self.has_change_permission(request, rule):
+            raise PermissionDenied
+        author = request.user.get_username()
+        try:
+            if action == "pause":
+                rule_writes.pause_rule(rule, author=author)
+                message, opposite = f"Paused {rule.name}; its changes wait.", "resume"
+            else:
+                rule_writes.resume_rule(rule, author=author)
+                message, opposite = f"Resumed {rule.name}.", "pause"
+            url = reverse(f"admin:{_NAME}_steer", args=[rule_id, opposite])
+            show_success(request, message, Undo(url, "rule", rule.name))
+        except Rs3gwError as error:
+            messages.error(request, error.message)
+        return redirect_back(request, f"admin:{_NAME}_changelist")
+
+
+class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
+    """A rule: the objects of a bucket go to a region."""
+
+    bucket = forms.ChoiceField(help_text="The rule copies objects from this bucket.")
+    filter = FilterField(required=False)
+    bandwidth_bytes_per_second = RateField(
+        label="Bandwidth limit", help_text="Such as 10 MB/s or 100 Mbit/s."
+    )
+    schedule = ScheduleField()
+    rpo_seconds = DurationField(
+        label="RPO target", help_text="How long a change may wait, such as 15 min; 0 for no target."
+    )
+    copies_existing = forms.BooleanField(
+        required=False,
+        initial=True,
+        label="Copy existing objects too",
+        help_text=(
+            "A job also copies the objects that the bucket has now. Otherwise only new objects "
+            "are copied."
+        ),
+    )
+
+    left = forms.ChoiceField(
+        choices=[
+            ("", "ask me if there are any"),
+            (Left.KEEP, "stay as they are there"),
+            (Left.REMOVE, "are removed there, by a job"),
+        ],
+        required=False,
+        label="Copies that no longer match",
+        help_text="When the rule matches fewer objects than before.",
+    )
+
+    class Meta:
+        model = BucketReplicationConfig
+        fields = ["name", "bucket", "region", *OPTION_NAMES]
+        field_classes = {"transforms": JsonField}
+        widgets = {"transforms": forms.Textarea(attrs={"rows": 3, "spellcheck": "false"})}
+        help_texts = {
+            "transforms": 'Such as [{"kind": "recompress", "encoding": "zstd"}]; [] for none.',
+        }
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.initial.setdefault("copies_existing", not self.instance.since_hlc)
+        # A read-only user gets a form without fields.
+        for name in OPTION_NAMES & self.fields.keys():
+            self.fields[name].required = False
+        if "bucket" in self.fields:
+            names = [bucket.name for bucket in selectors.list_buckets()]
+            if self.instance.bucket and self.instance.bucket not in names:
+                names.append(self.instance.bucket)
+            choices = [("", "Choose a bucket"), *((name, name) for name in names)]
+            self.fields["bucket"].choices = choices  # type: ignore[attr-defined]
+
+    def clean_transforms(self) -> list[object]:
+        transforms = self.cleaned_data["transforms"] or []
+        if not isinstance(transforms, list):
+            raise forms.ValidationError("Write a list of transforms; [] for none.")
+        return transforms
+
+    def clean_rpo_seconds(self) -> int:
+        return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
+
+    def clean(self) -> dict[str, Any]:
+        """Fill empty options with their defaults."""
+        cleaned: dict[str, Any] = super().clean() or self.cleaned_data
+        empty = BucketReplicationConfig()
+        for name in OPTION_NAMES:
+            if cleaned.get(name) in (None, ""):
+                cleaned[name] = getattr(empty, name)
+        if self.instance.pk and not self.errors and not cleaned["left"]:
+            self._ask_about_copies(cleaned)
+        return cleaned
+
+    def _ask_about_copies(self, cleaned: dict[str, Any]) -> None:
+        """Ask what to do with copies that the edited rule no longer matches, if there are any."""
+        options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
+        wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
+        unmatched = rule_preview.leaving(wanted)
+        if unmatched.is_any:
+            example = f", such as {unmatched.sample[0]}" if unmatched.sample else ""
+            why = f"{unmatched} would no longer match{example}. Choose what happens to the copies."
+            self.add_error("left", why)
+
+
+def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
+    if missing := describe(rule_writes.bucket_status(rule), rule.bucket, rule.owner):
+        raise ControlError(f"{missing} There is nothing to compare.")
+    order = Order(
+        kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
+    )
+    controls.start(order, "asked for", author=author)
+
+
+@admin.register(BucketReplicationConfig)
+class BucketReplicationConfigAdmin(
+    RulePreviewMixin, RuleHistoryMixin, RuleListMixin, ServiceModelAdmin
+):
+    form = RuleForm
+    fieldsets = [
+        (None, {"fields": ["name", "bucket", "region", "destination_bucket", "is_enabled"]}),
+        (
+            "Which objects",
+            {"fields": ["copies_existing", "filter", "left", "priority", "on_exit", "forwards"]},
+        ),
+        ("Which changes", {"fields": ["delete_markers", "version_deletes", "replica_changes"]}),
+        ("Transforms", {"fields": ["storage_class", "transforms"]}),
+        (
+            "Compression and encryption",
+            {"fields": ["compression", "compression_level", "encryption"]},
+        ),
+        ("How fast", {"fields": ["is_paused", *BANDWIDTH_FIELDS, "rpo_seconds", "read_through"]}),
+    ]
+    list_filter = ["is_enabled", "is_paused", "region"]
+    list_select_related = ["region"]
+    actions = ["pause", "resume", "compare", "repair", "lift_limit"]
+    search_fields = ["name", "bucket"]
+    search_help_text = "Search by name or bucket"
+
+    def has_operate_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("replication.change_bucketreplicationconfig")
+
+    @admin.action(description="Lift the bandwidth limit for an hour", permissions=["operate"])
+    def lift_limit(self, request: HttpRequest, queryset: Rules) -> None:
+        for rule in queryset:
+            bandwidth_limits.lift_limit(
+                scope="rule",
+                name=rule.name,
+                seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT,
+                author=request.user.get_username(),
+            )
+        messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
+
+    def formfield_for_dbfield(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
+        # No "add" popup: it could not show the new region's pairing key.
+        field = super().formfield_for_dbfield(db_field, request, **kwargs)
+        widget = getattr(field, "widget", None)
+        if field is not None and isinstance(widget, RelatedFieldWidgetWrapper):
+            field.widget = widget.widget
+        return field
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
+        return ["name", "home", "missing_bucket"] if obj else []
+
+    @admin.display(description="Not in effect")
+    def missing_bucket(self, rule: BucketReplicationConfig) -> str:
+        status = rule_writes.bucket_status(rule)
+        return f"{describe(status, rule.bucket, rule.owner)} {BUCKET_ADVICE.get(status, '')}"
+
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
+        """Show the home region of a shared rule, and what has become of a missing bucket."""
+        if obj is None:
+            return self.fieldsets
+        first, *others = self.fieldsets
+        has_bucket = rule_writes.bucket_status(obj) is BucketStatus.PRESENT
+        before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []
+        return [(None, {"fields": [*before, *first[1]["fields"], *after]}), *others]
+
+    def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        self.refuse_stale(request, obj)
+        saved = rule_writes.save_rule(
+            name=obj.name,
+            bucket=obj.bucket,
+            region=obj.region,
+            copies_existing=form.cleaned_data["copies_existing"],
+            left=Left(form.cleaned_data["left"]) if form.cleaned_data["left"] else None,
+            author=request.user.get_username(),
+            **obj.to_rule().options(),
+        )
+        self.adopt(obj, saved)
+
+    @admin.action(description="Pause", permissions=["operate"])
+    def pause(self, request: HttpRequest, queryset: Rules) -> None:
+        change_all(request, queryset, rule_writes.pause_rule, "paused")
+
+    @admin.action(description="Resume", permissions=["operate"])
+    def resume(self, request: HttpRequest, queryset: Rules) -> None:
+        change_all(request, queryset, rule_writes.resume_rule, "resumed")
+
+    @admin.action(description="Compare with the copy", permissions=["operate"])
+    def compare(self, request: HttpRequest, queryset: Rules) -> None:
+        change_all(request, queryset, partial(_verify, is_dry_run=True), "being compared")
+
+    @admin.action(description="Compare and repair the copy", permissions=["operate"])
+    def repair(self, request: HttpRequest, queryset: Rules) -> None:
+        change_all(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
+
+    def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        rule_writes.delete_rule(rule=obj, author=request.user.get_username())
+        self.log_deleted(request, obj)

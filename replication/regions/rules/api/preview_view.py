@@ -1,0 +1,83 @@
+"""`/api/rules/preview/`: what a rule would copy, before it is saved."""
+
+from dataclasses import asdict, replace
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from replication.regions.rules.api.rule_views import RuleSerializer
+from replication.regions.rules.core.preview_counts import Leaving
+from replication.regions.rules.rule_draft import Calls, S3Call, preview_draft
+from replication.regions.rules.rule_preview import Preview, Trial
+from replication.regions.rules.rule_writes import checked_rule
+from rs3gw.common import clock, hlc
+from rs3gw.common.rest.api_access import Access
+from rs3gw.common.rest.api_operations import Data, operation, serializer_of
+
+LeavingSerializer = serializer_of(
+    Leaving, sample="Some of their keys.", is_complete="Whether all objects were checked."
+)
+RulePreviewSerializer = serializer_of(
+    Preview,
+    "RulePreview",
+    is_complete="Whether all objects were checked.",
+    overlaps="Objects that a rule with a higher priority matches.",
+    wire_bytes="After compression, measured on samples.",
+    leaving="Existing copies that would no longer match the rule.",
+)
+TrialSerializer = serializer_of(Trial, is_there="Whether the object is in the bucket now.")
+S3CallSerializer = serializer_of(S3Call, unsaid="Options that S3's API cannot express.")
+CallsSerializer = serializer_of(
+    Calls,
+    mirror="The reverse rule for the other region: it copies that region's writes back here.",
+    no_mirror="Why no reverse rule is possible.",
+)
+
+
+class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
+    """The preview of an unsaved rule."""
+
+    words = serializers.CharField(
+        allow_blank=True, help_text="Which objects the rule selects; empty for all."
+    )
+    notes = serializers.ListField(
+        child=serializers.CharField(), help_text="What else the rule does."
+    )
+    tried = TrialSerializer(allow_null=True)
+    calls = CallsSerializer()
+
+
+class PreviewedRuleSerializer(RuleSerializer):
+    """A rule that is not saved: it needs no name yet."""
+
+    try_key = serializers.CharField(
+        write_only=True, required=False, max_length=1024, help_text="A key to try the rule with."
+    )
+    try_tags = serializers.DictField(
+        child=serializers.CharField(),
+        write_only=True,
+        required=False,
+        help_text="Tags for that key; defaults to the object's own tags.",
+    )
+
+    class Meta(RuleSerializer.Meta):
+        fields = [*RuleSerializer.Meta.fields, "try_key", "try_tags"]
+        extra_kwargs = {"name": {"required": False, "validators": []}}
+
+
+class RulePreviewView(APIView):
+    access = Access(change="replication.view_bucketreplicationconfig")
+
+    @operation("rules_preview", body=PreviewedRuleSerializer, answer=DraftSerializer)
+    def post(self, request: Request, data: Data) -> object:
+        """Count what the rule would send, and show samples with the reason; nothing is saved."""
+        key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
+        data.pop("left", None)
+        copies_existing = data.pop("copies_existing", None)
+        rule, _ = checked_rule(**{"name": "", **data})
+        if copies_existing is False:
+            rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
+        draft = preview_draft(rule, key=key, tags=tags)
+        values = {name: getattr(draft, name) for name in ("words", "notes", "tried", "calls")}
+        return {**asdict(draft.preview), **values}

@@ -1,0 +1,235 @@
+"""Rules by REST: which bucket's objects go to which region."""
+
+from functools import cached_property
+from typing import Any
+
+from django.shortcuts import get_object_or_404
+from drf_spectacular.utils import OpenApiParameter, extend_schema
+from rest_framework import serializers, status
+from rest_framework.decorators import action
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+
+from replication.core.filters import ReplicationFilter
+from replication.core.rules import OPTION_NAMES, Left
+from replication.core.schedule import BadLimit, parse_schedule
+from replication.log.api.viewsets import NamedViewSet
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.rules import rule_revisions, rule_writes
+from replication.regions.rules.core.rule_wording import Change
+from replication.regions.rules.rule_revisions import RuleRevision
+from replication.regions.sync_status.rule_states import RuleState, states
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import (
+    Data,
+    ModelSerializer,
+    Serializer,
+    operation,
+    serializer_of,
+)
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+
+class RuleSerializer(ModelSerializer):
+    """A rule: the objects of a bucket go to a region."""
+
+    copies_existing = serializers.BooleanField(
+        write_only=True,
+        required=False,
+        allow_null=True,
+        help_text="Whether existing objects are copied too; the default for a new rule.",
+    )
+    left = serializers.ChoiceField(
+        choices=[(Left.KEEP, "stay as they are there"), (Left.REMOVE, "are removed there")],
+        write_only=True,
+        required=False,
+        help_text="What happens to copies that no longer match; required if there are any.",
+    )
+    waiting = serializers.SerializerMethodField()
+    refusal = serializers.SerializerMethodField()
+    bucket_status = serializers.SerializerMethodField()
+
+    region = serializers.SlugRelatedField(
+        slug_field="name", queryset=ReplicationRegion.objects.all()
+    )
+    filter = serializers.JSONField(
+        required=False,
+        help_text='{} for all objects; {"prefix": "a/"}, {"tags": {"k": "v"}}, {"and": [...]}.',
+    )
+
+    class Meta:
+        model = BucketReplicationConfig
+        fields = [
+            "name",
+            "bucket",
+            "region",
+            *OPTION_NAMES,
+            "copies_existing",
+            "left",
+            "waiting",
+            "refusal",
+            "owner",
+            "bucket_status",
+            "home",
+            "revision",
+        ]
+        read_only_fields = ["home", "revision"]
+
+    def get_waiting(self, rule: BucketReplicationConfig) -> int:
+        """Return how many changes it still has to send from this node."""
+        return self._states[rule.pk].waiting
+
+    def get_refusal(self, rule: BucketReplicationConfig) -> str:
+        """Return why the destination refuses its changes, and what to do; empty if it does not."""
+        return self._states[rule.pk].refusal
+
+    def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
+        """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""
+        return self._states[rule.pk].bucket_status.value
+
+    @cached_property
+    def _states(self) -> dict[int, RuleState]:
+        shown: Any = self.parent.instance if self.parent else [self.instance]
+        return states(shown)
+
+    def validate_bucket(self, name: str) -> str:
+        is_unchanged = name == getattr(self.instance, "bucket", None)
+        if not (is_unchanged or Bucket.objects.filter(name=name, state__in=SERVED_STATES).exists()):
+            raise serializers.ValidationError(f"There is no bucket {name!r}. Create it first.")
+        return name
+
+    def validate_schedule(self, value: Any) -> Any:
+        try:
+            parse_schedule(value)
+        except BadLimit as error:
+            raise serializers.ValidationError(str(error)) from None
+        return value
+
+    def validate_filter(self, value: Any) -> ReplicationFilter:
+        try:
+            return ReplicationFilter.from_json(value)
+        except (ValueError, TypeError, AttributeError):
+            raise serializers.ValidationError(
+                "A filter is an object with prefix, tags, or and (a list of filters)."
+            ) from None
+
+
+RuleChangeSerializer = serializer_of(Change, "RuleChange")
+RuleRevisionSerializer = serializer_of(
+    RuleRevision, name="The same on every node.", is_lost="A concurrent change won over this one."
+)
+
+
+class RestoreSerializer(Serializer):
+    """The revision to restore."""
+
+    revision = serializers.CharField(max_length=40, help_text="Its name.")
+    left = serializers.CharField(
+        required=False, help_text="keep or remove, as when you edit the rule."
+    )
+
+    def validate_left(self, text: str) -> Left:
+        """Return what happens to copies that the restored rule does not match."""
+        if text not in set(Left):
+            raise serializers.ValidationError("Choose keep or remove.")
+        return Left(text)
+
+
+class RuleRevisionsView(APIView):
+    access = Access(read=ANY_LOGIN)
+    queryset = BucketReplicationConfig.objects.select_related("region")
+
+    @extend_schema(operation_id="rules_revisions", responses=RuleRevisionSerializer(many=True))
+    def get(self, request: Request, name: str) -> Response:
+        """List the revisions of a rule with their changes, the newest first."""
+        revisions = rule_revisions.rule_revisions(get_object_or_404(self.queryset, name=name))
+        return Response(RuleRevisionSerializer(revisions, many=True).data)
+
+
+class RuleRestoreView(APIView):
+    access = Access(change="replication.change_bucketreplicationconfig")
+    queryset = BucketReplicationConfig.objects.select_related("region")
+
+    @operation("rules_restore", body=RestoreSerializer, answer=RuleSerializer)
+    def post(self, request: Request, data: Data, name: str) -> object:
+        """Restore an earlier revision of a rule."""
+        return rule_revisions.restore_rule(
+            get_object_or_404(self.queryset, name=name),
+            data["revision"],
+            left=data.get("left"),
+            author=request.user.get_username(),
+        )
+
+
+_IF_MATCH = OpenApiParameter(
+    "If-Match",
+    str,
+    OpenApiParameter.HEADER,
+    description=(
+        "The ETag of the rule when you read it; the answer is 409 if the rule has changed since."
+    ),
+)
+
+
+class RuleViewSet(NamedViewSet):
+    """Rules: which bucket's objects go to which region."""
+
+    access = Access(read=ANY_LOGIN, change="replication.change_bucketreplicationconfig")
+    queryset = BucketReplicationConfig.objects.select_related("region")
+    serializer_class = RuleSerializer
+    filterset_fields = ["bucket", "region__name", "is_enabled"]
+
+    def retrieve(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Return a rule, with an ETag of its content."""
+        rule = self.get_object()
+        etag = rule_revisions.etag_of_rule(rule)
+        return Response(self.get_serializer(rule).data, headers={"ETag": f'"{etag}"'})
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Change a rule; with If-Match, only if its ETag still matches."""
+        self._check_if_match(request)
+        return super().update(request, *args, **kwargs)
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def partial_update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Change a part of a rule; with If-Match, only if its ETag still matches."""
+        return super().partial_update(request, *args, **kwargs)
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Remove a rule; its copies stay."""
+        self._check_if_match(request)
+        rule_writes.delete_rule(rule=self.get_object(), author=self.author())
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+    def _check_if_match(self, request: Request) -> None:
+        etag = request.headers.get("If-Match", "").strip().removeprefix("W/").strip('"')
+        rule_revisions.refuse_stale(self.kwargs["name"], "" if etag == "*" else etag)
+
+    def perform_create(self, serializer: Any) -> None:
+        values = serializer.validated_data
+        serializer.instance = rule_writes.save_rule(**values, author=self.author())
+
+    def perform_update(self, serializer: Any) -> None:
+        rule = serializer.instance
+        stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
+        values = stored | rule.to_rule().options() | serializer.validated_data
+        self.refuse_other_name(rule.name, values["name"])
+        serializer.instance = rule_writes.save_rule(**values, author=self.author())
+
+    @operation(answer=RuleSerializer)
+    @action(detail=True, methods=["post"])
+    def pause(self, request: Request, name: str) -> Any:
+        """Pause a rule. Its changes wait; the region's other rules continue."""
+        rule_writes.pause_rule(self.get_object(), author=self.author())
+        return self.get_object()
+
+    @operation(answer=RuleSerializer)
+    @action(detail=True, methods=["post"])
+    def resume(self, request: Request, name: str) -> Any:
+        """Resume, and send the changes that waited."""
+        rule_writes.resume_rule(self.get_object(), author=self.author())
+        return self.get_object()

@@ -1,0 +1,1 @@
+"""Pure functions that describe and preview rules."""

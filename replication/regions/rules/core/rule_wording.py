@@ -1,0 +1,141 @@
+"""Describes rules for people: their conditions, and what differs between two revisions."""
+
+import hashlib
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from replication.core import schedule_text
+from replication.core.filters import ReplicationFilter
+from replication.core.rules import OPTION_NAMES, OnExit, Rule
+from replication.core.schedule import BadLimit, parse_schedule
+from replication.regions.rules.core.filter_conditions import Condition, Subject, leaves
+from rs3gw.common.units import format_duration, format_rate
+
+# The wording of each condition, and of its negation.
+_PHRASES: Mapping[str, tuple[str, str]] = {
+    Subject.KEY: ("the key starts with “{}”", "the key does not start with “{}”"),
+    Subject.TAG: ("the tag {0} is “{1}”", "the tag {0} is not “{1}”"),
+    Subject.METADATA: ("the metadata {0} is “{1}”", "the metadata {0} is not “{1}”"),
+    Subject.TYPE: ("the type is {}", "the type is not {}"),
+    Subject.SIZE_MIN: ("the size is at least {}", "the size is less than {}"),
+    Subject.SIZE_MAX: ("the size is at most {}", "the size is more than {}"),
+}
+# Lanes use this time. People set it indirectly, by choosing whether to copy existing objects.
+SINCE = "since_hlc"
+
+
+def describe_filter(objects: ReplicationFilter) -> str:
+    """Return what a filter asks for, such as `the key starts with “a/”`; "" for all objects."""
+    return " and ".join(_requirements(objects))
+
+
+def _requirements(objects: ReplicationFilter) -> Iterator[str]:
+    """Yield everything that must hold."""
+    for item in leaves(objects):
+        yield _phrase(item, is_negated=False)
+    for part in objects.parts:
+        yield from _requirements(part)
+    if objects.any_of:
+        alternatives = " or ".join(_grouped(part) for part in objects.any_of)
+        is_alone = objects == ReplicationFilter(any_of=objects.any_of)
+        yield alternatives if is_alone or len(objects.any_of) == 1 else f"({alternatives})"
+    for part in objects.none_of:
+        yield _excluded(part)
+
+
+def _grouped(objects: ReplicationFilter) -> str:
+    requirements = list(_requirements(objects))
+    if not requirements:
+        return "any object"
+    return requirements[0] if len(requirements) == 1 else f"({' and '.join(requirements)})"
+
+
+def _excluded(objects: ReplicationFilter) -> str:
+    items = list(leaves(objects))
+    inner = (*objects.parts, *objects.any_of, *objects.none_of)
+    if len(items) == 1 and not inner:
+        return _phrase(items[0], is_negated=True)
+    return f"not ({describe_filter(objects) or 'any object'})"
+
+
+def _phrase(item: Condition, *, is_negated: bool) -> str:
+    pattern = _PHRASES[item.subject][is_negated]
+    if item.subject in (Subject.TAG, Subject.METADATA):
+        name, _, value = item.text.partition("=")
+        return pattern.format(name, value)
+    if item.subject == Subject.TYPE:
+        return pattern.format(" or ".join(item.text.split(", ")))
+    return pattern.format(item.text)
+
+
+def notes_of(rule: Rule) -> list[str]:
+    """Return what else a rule does, a sentence each; what rules do by default is left out."""
+    transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
+    notes = {
+        "Nothing is sent while the rule is off.": not rule.is_enabled,
+        "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
+        "It copies only objects written after it was created.": bool(rule.since_hlc),
+        "Deleting an object here does not delete its copy.": not rule.delete_markers,
+        "It also forwards objects that other regions wrote.": rule.forwards,
+        "Clients of the destination can read objects before they are copied.": rule.read_through,
+        "If an object no longer matches, its copy is removed.": rule.on_exit == OnExit.REMOVE,
+        f"Copies get the storage class {rule.storage_class}.": bool(rule.storage_class),
+        f"It transforms the copies: {transforms}.": bool(rule.transforms),
+    }
+    return [sentence for sentence, applies in notes.items() if applies]
+
+
+def format_option(name: str, value: Any) -> str:
+    """Format an option's value from a rule's register for people."""
+    if name == "filter":
+        return describe_filter(ReplicationFilter.from_json(value)) or "all objects"
+    if name == "bandwidth_bytes_per_second":
+        return format_rate(value) if value else "no limit"
+    if name == "schedule":
+        with suppress(BadLimit):
+            return "; ".join(map(schedule_text.format_window, parse_schedule(value))) or "none"
+    if name == "rpo_seconds":
+        return format_duration(value) if value else "none"
+    if isinstance(value, bool) or name == "since_hlc":
+        return "yes" if value else "no"
+    if isinstance(value, list | dict):
+        return json.dumps(value, ensure_ascii=False) if value else "none"
+    return str(value) if value != "" else "–"
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """An option that differs between two revisions, with both JSON values."""
+
+    name: str
+    before: Any
+    after: Any
+
+
+def content_of(value: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a rule's options from its register, with defaults for missing ones."""
+    defaults = Rule(name="", bucket="", region="").to_json() | {
+        "bucket": "",
+        "region": "",
+        SINCE: 0,
+    }
+    return defaults | {name: value[name] for name in defaults if name in value}
+
+
+def etag_of(content: Mapping[str, Any]) -> str:
+    """Return a short hash of a rule's options, to detect concurrent edits."""
+    text = json.dumps(content, sort_keys=True, separators=(",", ":"))
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+
+def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
+    """Return which options differ between two contents, in the order of the form."""
+    names = ("bucket", "region", SINCE, *OPTION_NAMES)
+    return tuple(
+        Change(name, before.get(name), after.get(name))
+        for name in names
+        if before.get(name) != after.get(name)
+    )

@@ -1,0 +1,114 @@
+"""Previews an unsaved rule: a summary, counts, a test with one key, and equivalent API calls."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+
+from replication.core.rules import Rule
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions.rules.core.rule_commands import NoMirror, mirrored, rest_call
+from replication.regions.rules.core.rule_wording import describe_filter, notes_of
+from replication.regions.rules.destination_checks import warnings_of
+from replication.regions.rules.rule_preview import Preview, Trial, preview, try_key
+from rs3gw.common.slots import Slot
+
+# Shell variables in the commands: the page does not know by which address a node is reached.
+HERE = "$NODE"
+THERE = "$OTHER"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class S3Call:
+    """A rule as an S3 call.
+
+    `unsaid` names the rule's options that S3 does not have.
+    """
+
+    text: str
+    unsaid: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Calls:
+    """A rule as commands.
+
+    Attributes:
+        rest: For the REST API of this region.
+        s3: For the S3 API.
+        mirror: Creates the reverse rule in the other region; "" if there is none.
+    """
+
+    rest: str
+    s3: S3Call
+    mirror: str = ""
+    no_mirror: str = ""
+
+
+# Writes a rule as a call of the S3 API.
+s3_call: Slot[[Rule], S3Call] = Slot()
+
+
+def calls_of(rule: Rule) -> Calls:
+    """Return a rule as commands; it need not be saved."""
+    stored = BucketReplicationConfig.objects.select_related("region").filter(name=rule.name)
+    former = next((row.to_rule() for row in stored), None)
+    mirror, no_mirror = "", ""
+    try:
+        mirror = _mirror(rule)
+    except NoMirror as error:
+        no_mirror = str(error)
+    return Calls(
+        rest=rest_call(rule, node=HERE, former=former),
+        s3=s3_call(rule),
+        mirror=mirror,
+        no_mirror=no_mirror,
+    )
+
+
+def _mirror(rule: Rule) -> str:
+    kind = ReplicationRegion.objects.filter(name=rule.region).values_list("kind", flat=True)
+    if kind.first() == RegionKind.S3:
+        raise NoMirror(
+            f"{rule.region} is an S3 endpoint: it stores copies but cannot send any back."
+        )
+    return rest_call(mirrored(rule, own_region=settings.RS3GW_REGION), node=THERE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Draft:
+    """The preview of an unsaved rule.
+
+    Attributes:
+        words: Its filter as text; "" if it selects all objects.
+        notes: Its other effects, a sentence each.
+        tried: The result for the key to test; None without one.
+    """
+
+    rule: Rule
+    words: str
+    notes: tuple[str, ...]
+    preview: Preview
+    tried: Trial | None
+    calls: Calls
+
+
+def preview_draft(
+    rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
+) -> Draft:
+    """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
+    found = preview(rule, seconds_max=seconds_max)
+    return Draft(
+        rule=rule,
+        words=describe_filter(rule.filter),
+        notes=tuple(notes_of(rule)),
+        preview=replace(found, warnings=[*warnings_of(rule), *found.warnings]),
+        tried=try_key(rule, key, tags) if key else None,
+        calls=calls_of(rule),
+    )
+
+
+def parse_tags(text: str) -> dict[str, str]:
+    """Return tags written as `tier=hot, keep=yes`, without those that have no name."""
+    pairs = (part.partition("=") for part in text.split(","))
+    return {name.strip(): value.strip() for name, _, value in pairs if name.strip()}

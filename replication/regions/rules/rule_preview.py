@@ -1,0 +1,238 @@
+"""Previews a rule against the current objects of its bucket."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+import zstandard
+from django.conf import settings
+
+from cluster import transport as cluster_transport
+from cluster.rpc import call
+from replication.core.filters import Facts
+from replication.core.rules import Rule, by_rank
+from replication.log import bodies, entries
+from replication.log.entries import facts_of_entry
+from replication.log.errors import ControlError
+from replication.log.sending import event_transport
+from replication.models import BucketReplicationConfig, Lane, RegionKind, ReplicationRegion
+from replication.regions.region_endpoints import SPACE
+from replication.regions.rules.core.preview_counts import (
+    Leaving,
+    Sample,
+    Tally,
+    time_left_seconds,
+    winning_rule,
+)
+from replication.regions.sending import region_routes
+from replication.regions.transforms import copy_policies
+from replication.regions.transforms.core.event_rewriting import choose_former, may_leave
+from rs3gw.common import clock, database, process_state
+from rs3gw.storage import rows, selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.errors import BodyMissing
+
+PAGE_ROWS = 2000
+SECONDS_MAX = 2.0
+COMPRESSED_OBJECTS_MAX = 8
+COMPRESSED_BYTES_MAX = 256 * 1024
+# The preview is repeated while somebody types, so the free space is remembered.
+SPACE_KEPT_SECONDS = 30.0
+_spaces: dict[str, tuple[float, int | None]] = process_state.resettable({})
+_PAGE = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    "WHERE bucket_id = %s AND key > %s AND is_latest AND state = 'live' ORDER BY key LIMIT %s"
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Preview:
+    """What a rule would do.
+
+    Attributes:
+        is_complete: False if the time ran out before all objects were counted.
+        overlaps: The number of objects for which another rule wins, by that rule's name.
+        wire_bytes: Bytes on the link, with the compression ratio of some samples.
+        seconds_left: Duration at the rule's limit, else at the link's best rate so far; None if
+            neither is known.
+        leaving: Copies that the saved rule has sent and that this one would no longer select.
+        free_bytes: Free space of the node that answers there; None if unknown.
+    """
+
+    is_complete: bool
+    objects: int
+    size_bytes: int
+    left_out: int
+    overlaps: dict[str, int]
+    matched: list[Sample]
+    unmatched: list[Sample]
+    wire_bytes: int
+    seconds_left: float | None
+    leaving: Leaving
+    free_bytes: int | None
+    warnings: list[str]
+
+    @property
+    def looked_at(self) -> int:
+        return self.objects + self.left_out + sum(self.overlaps.values())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Trial:
+    """What a rule would do with one key.
+
+    With `is_there`, the object exists, and its tags, size and type were used.
+    """
+
+    key: str
+    is_sent: bool
+    reason: str
+    is_there: bool
+
+
+def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
+    """Test a rule with a key, which need not exist; `tags`, if any, replace the object's."""
+    bucket = selectors.find_bucket(rule.bucket)
+    entry = None if bucket is None else selectors.find_entry(bucket, key)
+    facts = Facts(key=key) if entry is None else facts_of_entry(entry)
+    if tags:
+        facts = replace(facts, tags=tags)
+    reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
+    if not reason:
+        winner = winning_rule(rule, _rivals(rule), facts)
+        if winner is not rule:
+            reason = f"the rule {winner.name} has a higher priority and applies instead"
+    return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)
+
+
+def _rivals(rule: Rule) -> list[Rule]:
+    """Return the other saved rules from the same bucket to the same region."""
+    others = BucketReplicationConfig.in_effect.filter(bucket=rule.bucket, region__name=rule.region)
+    return [row.to_rule() for row in others.exclude(name=rule.name).select_related("region")]
+
+
+def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
+    """Return what a rule would do with its bucket's objects; raise `ControlError` without one."""
+    bucket = selectors.find_bucket(rule.bucket)
+    if bucket is None:
+        raise ControlError(f"There is no bucket {rule.bucket!r}.")
+    tally = Tally(rule, _rivals(rule))
+    samples: list[Entry] = []
+    limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
+    deadline, is_complete = clock.monotonic() + limit_seconds, True
+    for entry in _current_objects(bucket.pk):
+        before = tally.objects
+        tally.add(facts_of_entry(entry))
+        if tally.objects > before and len(samples) < COMPRESSED_OBJECTS_MAX:
+            samples.append(entry)
+        if clock.monotonic() > deadline:
+            is_complete = False
+            break
+    share = _compressed_share(samples, rule.compression_level) if rule.compression else 1.0
+    wire_bytes = int(tally.size_bytes * share)
+    free_bytes = _free_bytes(rule.region)
+    return Preview(
+        is_complete=is_complete,
+        objects=tally.objects,
+        size_bytes=tally.size_bytes,
+        left_out=tally.left_out,
+        overlaps=tally.overlaps,
+        matched=tally.matched,
+        unmatched=tally.unmatched,
+        wire_bytes=wire_bytes,
+        seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
+        leaving=leaving(rule, seconds_max=limit_seconds),
+        free_bytes=free_bytes,
+        warnings=[*_warnings(tally, free_bytes), *_policy_warnings(rule)],
+    )
+
+
+def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
+    """Return the objects that the saved rule has copied and that no rule selects after the edit."""
+    result = Leaving()
+    row = (
+        BucketReplicationConfig.in_effect.filter(name=edited.name).select_related("region").first()
+    )
+    former = edited if row is None else row.to_rule()
+    bucket = selectors.find_bucket(former.bucket)
+    if bucket is None or not may_leave(former, edited):
+        return result
+    rules = _rivals(former)
+    if (edited.bucket, edited.region) == (former.bucket, former.region):
+        rules.append(edited)
+    ranked, sent_by = by_rank(rules), [replace(former, is_enabled=True)]
+    limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
+    own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
+    for entry in _current_objects(bucket.pk):
+        event = entries.entry_event(entry, bucket, origin_region=entry.origin_region or own)
+        if choose_former(sent_by, ranked, event, own_region=own) is not None:
+            result.add(facts_of_entry(entry))
+        if clock.monotonic() > deadline:
+            result.is_complete = False
+            break
+    return result
+
+
+def _current_objects(bucket_id: int) -> Iterator[Entry]:
+    last = ""
+    while page := database.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
+        yield from rows.intact_entries(page)
+        last = page[-1][2]
+
+
+def _compressed_share(samples: list[Entry], level: int) -> float:
+    """Return the compression ratio of these objects' first bytes."""
+    plain, compressed = 0, 0
+    compressor = zstandard.ZstdCompressor(level=level)
+    for entry in samples:
+        try:
+            length = min(COMPRESSED_BYTES_MAX, entry.size_bytes)
+            data = b"".join(bodies.open_body(entry, 0, length)) if length else b""
+        except BodyMissing:
+            continue
+        plain += len(data)
+        compressed += min(len(data), len(compressor.compress(data)))
+    return compressed / plain if plain else 1.0
+
+
+def _bytes_per_second(rule: Rule) -> float:
+    if rule.bandwidth_bytes_per_second:
+        return float(rule.bandwidth_bytes_per_second)
+    lanes = Lane.objects.filter(destination_kind="region", destination=rule.region)
+    return max(lanes.values_list("peak_bytes_per_second", flat=True), default=0.0)
+
+
+def _free_bytes(region_name: str) -> int | None:
+    asked_at, free_bytes = _spaces.get(region_name, (-SPACE_KEPT_SECONDS, None))
+    now = clock.monotonic()
+    if now - asked_at >= SPACE_KEPT_SECONDS:
+        free_bytes = _ask_for_space(region_name)
+        _spaces[region_name] = now, free_bytes
+    return free_bytes
+
+
+def _ask_for_space(region_name: str) -> int | None:
+    region = ReplicationRegion.objects.filter(name=region_name, is_enabled=True).first()
+    if region is None or not region.sealed_pairing_key:
+        return None
+    try:
+        client = event_transport.reachable_client(region_routes.destination_of(region))
+        return call(client, SPACE, None)
+    except cluster_transport.PeerError:
+        return None
+
+
+def _policy_warnings(rule: Rule) -> tuple[str, ...]:
+    """Return which parts of the policy stay here; an S3 endpoint gets no settings anyway."""
+    is_s3 = ReplicationRegion.objects.filter(name=rule.region, kind=RegionKind.S3).exists()
+    return () if is_s3 else copy_policies.notes(rule)
+
+
+def _warnings(tally: Tally, free_bytes: int | None) -> list[str]:
+    warnings = []
+    if not tally.objects and not tally.overlaps:
+        warnings.append("No object matches now. New ones may.")
+    for name, count in tally.overlaps.items():
+        warnings.append(f"{count} objects match, but the rule {name} has a higher priority.")
+    if free_bytes is not None and tally.size_bytes > free_bytes:
+        warnings.append("The destination has less free space than these objects need.")
+    return warnings

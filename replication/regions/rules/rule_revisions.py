@@ -1,0 +1,157 @@
+"""The revisions of a rule: lists them, restores one, and refuses edits of an outdated one."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from django.db.models import QuerySet
+
+from replication.core.rules import Left, Rule
+from replication.log import bucket_owners
+from replication.log.errors import ControlError, StaleEdit
+from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
+from replication.regions import rule_owners
+from replication.regions.core.shares import Share, register_of
+from replication.regions.rules.core.rule_wording import SINCE, Change, changes, content_of, etag_of
+from replication.regions.rules.rule_writes import save_rule
+
+SHOWN_MAX = 100
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RuleRevision:
+    """One revision of a rule.
+
+    Attributes:
+        name: `actor.seq` of the write, the same on every node.
+        created_at: When this node received it.
+        is_lost: A concurrent change won against it.
+    """
+
+    name: str
+    created_at: datetime
+    author: str
+    is_current: bool
+    is_lost: bool
+    is_deleted: bool
+    changes: tuple[Change, ...]
+
+
+def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
+    """Return a rule's revisions, the newest first; `rule.region` must be loaded."""
+    rows = list(_revisions_of(rule)[: SHOWN_MAX + 1])
+    current = content_of_row(rule)
+    revisions: list[RuleRevision] = []
+    has_current = False
+    for index, row in enumerate(rows[:SHOWN_MAX]):
+        before = next((older for older in rows[index + 1 :] if older.is_winner), None)
+        content = content_of(row.value or {})
+        is_current = not has_current and row.is_winner and content == current
+        has_current |= is_current
+        edits: tuple[Change, ...] = ()
+        if before is not None and not before.is_deleted and not row.is_deleted:
+            edits = changes(content_of(before.value or {}), content)
+        revisions.append(
+            RuleRevision(
+                name=f"{row.actor}.{row.seq}",
+                created_at=row.created_at,
+                author=row.author,
+                is_current=is_current,
+                is_lost=not row.is_winner,
+                is_deleted=row.is_deleted,
+                changes=edits,
+            )
+        )
+    return revisions
+
+
+def content_of_row(row: BucketReplicationConfig) -> dict[str, Any]:
+    """Return a stored rule as `content_of` returns its register; `row.region` must be loaded."""
+    rule = row.to_rule()
+    return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
+
+
+def _revisions_of(rule: BucketReplicationConfig) -> QuerySet[RegisterRevision]:
+    scope, name = register_of(Share.RULES, rule.name, rule.home)
+    rows = RegisterRevision.objects.filter(register__scope=scope, register__name=name)
+    return rows.order_by("-hlc", "-actor", "-seq")
+
+
+def restore_rule(
+    rule: BucketReplicationConfig, revision: str, *, left: Left | None = None, author: str
+) -> BucketReplicationConfig:
+    """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`."""
+    actor, _, seq = revision.partition(".")
+    is_name = actor.isdecimal() and seq.isdecimal() and len(revision) <= 40
+    rows = _revisions_of(rule).filter(is_deleted=False)
+    row = rows.filter(actor=int(actor), seq=int(seq)).first() if is_name else None
+    if row is None:
+        raise ControlError(f"{rule.name} has no revision {revision[:80]!r}.")
+    content = content_of(row.value or {})
+    region = ReplicationRegion.objects.filter(name=content["region"]).first()
+    if region is None:
+        raise ControlError(
+            f"The destination region of that revision, {content['region']}, no longer exists."
+        )
+    _refuse_other_owner(rule, row.value or {})
+    return save_rule(
+        name=rule.name,
+        bucket=content["bucket"],
+        region=region,
+        copies_existing=not content[SINCE],
+        left=left,
+        author=author,
+        **Rule.from_json(rule.name, content).options(),
+    )
+
+
+def _refuse_other_owner(rule: BucketReplicationConfig, revision: Mapping[str, Any]) -> None:
+    """Refuse a revision that would send one account's objects where another one sent its own."""
+    bucket = str(revision["bucket"])
+    owner = rule_owners.owner_in(rule.name, rule.home, revision)
+    future_owner = rule.owner if bucket == rule.bucket else bucket_owners.present_owner(bucket)
+    if owner and owner != future_owner:
+        raise ControlError(
+            f"That revision was made for the bucket {bucket} of {owner}, which was deleted. Edit "
+            "the rule instead."
+        )
+
+
+class StaleRule(StaleEdit):
+    """A rule was changed since somebody opened it.
+
+    Attributes:
+        last: The revision that is in effect; None if unknown.
+        seen: The content that the user opened; None if that revision is gone.
+        stored: The rule's content now.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        last: RegisterRevision | None,
+        seen: Mapping[str, Any] | None,
+        stored: Mapping[str, Any],
+    ) -> None:
+        self.last, self.seen, self.stored = last, seen, stored
+        super().__init__(
+            f"{(last and last.author) or 'Somebody'} changed {name} after you opened it. Nothing "
+            "was saved. Compare both versions and save again, or keep the stored rule."
+        )
+
+
+def etag_of_rule(rule: BucketReplicationConfig) -> str:
+    return etag_of(content_of_row(rule))
+
+
+def refuse_stale(name: str, etag: str) -> None:
+    """Raise `StaleRule` if a rule no longer has the given ETag; "" skips the check."""
+    rule = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
+    if not etag or rule is None or etag_of_rule(rule) == etag:
+        return
+    rows = list(_revisions_of(rule)[:SHOWN_MAX])
+    contents = (content_of(row.value or {}) for row in rows)
+    seen = next((content for content in contents if etag_of(content) == etag), None)
+    last = next((row for row in rows if row.is_winner), None)
+    raise StaleRule(name, last, seen, content_of_row(rule))

@@ -1,0 +1,275 @@
+"""Saves, pauses and deletes rules, for all nodes of this region."""
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Unpack
+
+from django.conf import settings
+from django.db.models import Max, Q
+
+from replication.core.job_state import Order
+from replication.core.rules import Left, Rule, RuleOptions, matches_more
+from replication.core.schedule import check_rate, parse_schedule
+from replication.jobs import controls
+from replication.log import bucket_owners, registers
+from replication.log.core.owner_periods import BucketStatus
+from replication.log.errors import ControlError, ObjectsLeave
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.models import (
+    BucketReplicationConfig,
+    CopyKind,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions import destinations, rule_owners, shared_rows
+from replication.regions.copying.copy_removal import snapshot
+from replication.regions.core.shares import Share, register_of
+from replication.regions.rules import rule_preview
+from replication.regions.sending import region_routes
+from replication.regions.serving import allowed_buckets
+from replication.regions.sync_status import topology
+from replication.regions.sync_status.core.rule_loops import lossy_ring
+from replication.regions.transforms import copy_policies
+from replication.regions.transforms.core.event_rewriting import body_steps, check_rule, may_leave
+from rs3gw.common import clock, hlc
+from rs3gw.storage.models import ClockShard
+
+
+def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
+    return bucket_owners.status_of(rule.bucket, rule.owner)
+
+
+def checked_rule(
+    *,
+    name: str,
+    bucket: str,
+    region: ReplicationRegion,
+    replaced: Collection[str] = (),
+    **options: Unpack[RuleOptions],
+) -> tuple[Rule, BucketReplicationConfig | None]:
+    """Return a rule as it would be saved, and the stored rule of that name.
+
+    Args:
+        replaced: Other rules that the caller will change or delete, so they cannot conflict.
+
+    Raises:
+        ControlError: The rule is invalid, or conflicts with another one.
+    """
+    rule = Rule(name=name, bucket=bucket, region=region.name, **options)
+    if rule.read_through and region.kind == RegionKind.S3:
+        raise ControlError(f"Turn read-through off: {region.name} is not an rs3gw region.")
+    related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
+    rows = {row.name: row for row in related.select_related("region")}
+    stored = rows.pop(name, None)
+    if stored is not None and stored.bucket == bucket:
+        rule = replace(rule, owner=stored.owner)
+    else:
+        rule = replace(rule, owner=bucket_owners.present_owner(bucket) or "")
+    # A rule that waits for its bucket has nothing to do with those of deleted buckets.
+    staying = [row for row in rows.values() if row.name not in replaced]
+    others = [row.to_rule() for row in staying if row.owner in ("", rule.owner)]
+    try:
+        check_rule(rule, others)
+        check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
+        parse_schedule(rule.schedule)
+    except ValueError as error:
+        raise ControlError(f"This rule cannot work: {str(error).rstrip('.')}.") from None
+    _check_destination(rule, stored)
+    return rule, stored
+
+
+def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> None:
+    """Refuse a destination that is not allowed, unless the rule has it and copies nothing more."""
+    if stored is not None:
+        former = replace(stored.to_rule(), since_hlc=rule.since_hlc)
+        if stored.home and former.region != rule.region:
+            # The rule's home region may not know the new destination.
+            raise ControlError(
+                f"{rule.name} was made in {stored.home}: change its destination there, or add a "
+                "rule."
+            )
+        is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
+        if not is_moved and not matches_more(former, rule):
+            return
+    if refusal := destinations.refusal(rule.region, rule.target_bucket):
+        raise ControlError(refusal)
+
+
+def ask_region(rule: Rule, region: ReplicationRegion, *, sends_offer: bool = True) -> None:
+    """Refuse a rule that its region cannot work with, and offer read-through to the region."""
+    if body_steps(rule) and region.kind != RegionKind.S3:
+        _refuse_lossy_ring(rule, region)
+    if sends_offer and rule.read_through and rule.is_enabled:
+        allowed_buckets.send(rule)
+
+
+def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
+    *,
+    name: str,
+    bucket: str,
+    region: ReplicationRegion,
+    copies_existing: bool | None = None,
+    left: Left | None = None,
+    sends_offer: bool = True,
+    author: str = "",
+    **options: Unpack[RuleOptions],
+) -> BucketReplicationConfig:
+    """Create or change a rule that copies a bucket to a region.
+
+    A job copies the objects that the rule newly selects, also when it is enabled or resumed. A rule
+    keeps its owner unless it gets another bucket.
+
+    Args:
+        copies_existing: Whether to copy existing objects; None keeps the setting, and means yes for
+            a new rule.
+        left: Whether to keep or remove copies that the rule no longer selects.
+        sends_offer: Whether to tell the region now that it may read through.
+        options: As in `replication.core.rules.Rule`; omitted ones get their defaults.
+
+    Raises:
+        ObjectsLeave: There are such copies, and `left` is None.
+        ControlError: The rule is invalid, or conflicts with another one.
+    """
+    wanted, stored = checked_rule(name=name, bucket=bucket, region=region, **options)
+    former, home = (stored.to_rule(), stored.home) if stored else (None, "")
+    wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
+    is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
+    ask_region(wanted, region, sends_offer=sends_offer and is_in_effect)
+    removes_copies = former is not None and _removes_copies(former, wanted, left)
+    selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
+    removal = _removal_job(former, places_since_ms) if former and removes_copies else None
+    scope, register = register_of(Share.RULES, name, home)
+    previous = (registers.read(scope, register) if stored else None) or {}
+    value = {
+        **wanted.to_json(),
+        **rule_owners.binding_to_save(stored, bucket, places_since_ms).to_json(),
+        "saved_in": settings.RS3GW_REGION,
+        "region_home": shared_rows.home_of(region),
+        "bucket": bucket,
+        "region": region.name,
+        "since_hlc": wanted.since_hlc,
+        "revision": 1 if former is None else former.revision + 1,
+        "selects_since_ms": selects_since_ms,
+        "places_since_ms": places_since_ms,
+        "left": str(left or ""),
+        "created_ms": previous.get("created_ms", clock.now_ms()),
+    }
+    put_register(scope=scope, name=register, value=value, author=author)
+    if removal is not None:
+        controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
+    if is_in_effect:
+        _start_backfill(former, wanted, author)
+        if region.kind == RegionKind.RS3GW and matches_more(former, wanted):
+            _refit_other_policies(wanted, author)
+    return BucketReplicationConfig.objects.select_related("region").get(name=name)
+
+
+def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
+    """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
+    is_resumed = former is not None and former.is_paused and not wanted.is_paused
+    if matches_more(former, wanted) or (is_resumed and wanted.is_enabled):
+        order = Order(
+            kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
+        )
+        reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
+        controls.start(order, reason if former else "new rule", author=author, is_anew=True)
+
+
+def _refit_other_policies(rule: Rule, author: str) -> None:
+    """Start the jobs of other buckets whose copied policy would open a rule's copies too."""
+    for other in copy_policies.rules_to_same_keys(rule):
+        if other.is_enabled and copy_policies.may_have_opened(other):
+            order = Order(
+                kind=CopyKind.BACKFILL, region=other.region, bucket=other.bucket, rule=other.name
+            )
+            reason = f"{rule.bucket} is copied to the same keys"
+            controls.start(order, reason, author=author, is_anew=True)
+
+
+def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
+    """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
+    if left == Left.KEEP:
+        return False
+    unmatched = rule_preview.leaving(wanted)
+    if unmatched.is_any and left is None:
+        raise ObjectsLeave(
+            f"{unmatched} that {former.name} copies to {former.region} would no longer match. "
+            'Choose what happens to the copies: "left": "keep" leaves them as they are, and '
+            '"remove" starts a job that removes them.'
+        )
+    return unmatched.is_any
+
+
+def _removal_job(former: Rule, edited_at_ms: int) -> Order:
+    """Return the job that removes the copies which an edited rule no longer selects."""
+    order = Order(
+        kind=CopyKind.LEAVE,
+        region=former.region,
+        bucket=former.bucket,
+        rule=former.name,
+        former=snapshot(replace(former, places_since_ms=edited_at_ms)),
+    )
+    # Before the rule is saved: this refuses too many edits while such a job runs.
+    controls.former_of(order)
+    return order
+
+
+def _since_hlc(former: Rule | None, *, copies_existing: bool | None) -> int:
+    """Return the time of the oldest objects that a rule copies; 0 for all."""
+    if copies_existing is None:
+        return 0 if former is None else former.since_hlc
+    if copies_existing:
+        return 0
+    return (former.since_hlc if former else 0) or hlc.pack(clock.now_ms())
+
+
+def pause_rule(rule: BucketReplicationConfig, *, author: str) -> None:
+    """Pause a rule; other rules to its region continue."""
+    _set_paused(rule, is_paused=True, author=author)
+
+
+def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
+    _set_paused(rule, is_paused=False, author=author)
+
+
+def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) -> None:
+    current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
+    if current.is_paused == is_paused:
+        raise ControlError(f"{rule.name} is {'' if is_paused else 'not '}paused.")
+    options = current.to_rule().options() | {"is_paused": is_paused}
+    save_rule(name=rule.name, bucket=rule.bucket, region=current.region, author=author, **options)
+
+
+def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
+    """Refuse a rule that changes bodies if another rule copies them back.
+
+    If the region does not answer now, `GET /api/topology/` warns later.
+    """
+    edges = topology.ask_rules(region_routes.destination_of(region)) or []
+    if problem := lossy_ring(topology.edge_of(rule), edges):
+        raise ControlError(f"{problem}.")
+
+
+def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
+    """Return when a rule's selection and its placement last changed.
+
+    A new time is later than that of any other rule. A new placement is also later than any write.
+    """
+    newest = BucketReplicationConfig.objects.aggregate(
+        selects=Max("selects_since_ms", default=0), places=Max("places_since_ms", default=0)
+    )
+    written_hlc = ClockShard.objects.aggregate(newest=Max("hlc", default=0))["newest"]
+    now_ms = clock.now_ms()
+    selects_ms = max(now_ms, newest["selects"] + 1)
+    places_ms = max(now_ms, newest["places"] + 1, hlc.physical_ms(written_hlc) + 1)
+    if former is not None and wanted.selection() == former.selection():
+        selects_ms = former.selects_since_ms
+    if former is not None and not may_leave(former, wanted):
+        places_ms = former.places_since_ms
+    return selects_ms, places_ms
+
+
+def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
+    """Remove a rule, also in a region that shares it. Its copies stay."""
+    scope, name = register_of(Share.RULES, rule.name, rule.home)
+    delete_register(scope=scope, name=name, author=author)

@@ -1,0 +1,111 @@
+"""Opens clients for S3 regions, which send within the bandwidth limits."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache, partial
+from typing import Any
+from urllib.parse import urlsplit
+
+from django.conf import settings
+
+from cluster.errors import PeerError, PeerUnreachable
+from replication.log.core.circuit_breaker import Outcome
+from replication.log.errors import DestinationRefused
+from replication.log.sending import throttling
+from replication.regions import addresses
+from replication.regions.s3_endpoints.errors import ignoring, translated
+from rs3gw.common.database import wait_for_sync
+from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
+from rs3gw.common.s3_client.error_responses import is_absent
+
+CONNECT_SECONDS = 5.0
+# Attempts of boto3 itself; lanes and circuit breakers repeat requests too.
+ATTEMPTS = 2
+CLIENTS_MAX = 32
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Access:
+    """One endpoint and how to connect to it.
+
+    Attributes:
+        endpoint: `http(s)://host` or `http(s)://host:port`.
+        addressing: `path` or `virtual`: where the bucket's name is in the URL.
+        timeout_seconds: Read timeout; 0 for `RS3GW_S3_REGION_TIMEOUT_SECONDS`.
+    """
+
+    endpoint: str
+    signing_region: str
+    addressing: str
+    access_key: str = field(repr=False)
+    secret_key: str = field(repr=False)
+    timeout_seconds: float = 0.0
+    attempts: int = ATTEMPTS
+
+
+def open_client(access: Access) -> Any:
+    """Return a boto3 client for an endpoint.
+
+    Raises:
+        PeerUnreachable: Its host name cannot be resolved.
+        DestinationRefused: Its address is forbidden.
+    """
+    url = urlsplit(access.endpoint)
+    addresses.allowed(url.hostname or "", url.port or 443, called=access.endpoint)
+    with translated(access.endpoint):
+        return _client(access)
+
+
+@lru_cache(maxsize=CLIENTS_MAX)
+def _client(access: Access) -> Any:
+    timeout_seconds = settings.RS3GW_S3_REGION_TIMEOUT_SECONDS
+    options = ClientOptions(
+        url=access.endpoint,
+        signing_region=access.signing_region,
+        addressing=access.addressing,
+        access_key=access.access_key,
+        secret_key=access.secret_key,
+        connect_timeout_seconds=CONNECT_SECONDS,
+        send_timeout_seconds=timeout_seconds,
+        read_timeout_seconds=access.timeout_seconds or timeout_seconds,
+        attempts=access.attempts,
+        connections=settings.RS3GW_S3_REGION_CONNECTIONS,
+        make_error=_error_for,
+        # Small pieces under a low limit keep the server from timing out.
+        throttle=partial(throttling.paced, is_whole=True),
+    )
+    client = make_client(options)
+    client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())
+    return client
+
+
+def _error_for(refusal: Refusal, message: str) -> PeerError:
+    if refusal is Refusal.NODE_UNCONFIRMED:
+        return PeerUnreachable(message)
+    is_address = refusal is Refusal.FORBIDDEN_ADDRESS
+    return DestinationRefused(message, Outcome.CONFIG_ERROR if is_address else Outcome.FAILED)
+
+
+def first_that_answers(accesses: Sequence[Access], bucket: str) -> tuple[Access, Any]:
+    """Return the first usable endpoint and its client, or raise the last one's `PeerError`."""
+    failure: PeerError = PeerUnreachable("The region has no endpoint.")
+    for access in accesses:
+        try:
+            client = open_client(access)
+            if len(accesses) > 1:
+                ping(client, access.endpoint, bucket)
+        except PeerError as error:
+            failure = error
+        else:
+            return access, client
+    raise failure
+
+
+def ping(client: Any, address: str, bucket: str) -> None:
+    """Send HeadBucket, the cheapest request that checks the credentials.
+
+    Raises:
+        PeerError: The endpoint does not answer, or refuses this node. A missing bucket is fine.
+    """
+    with translated(address), ignoring(is_absent):
+        client.head_bucket(Bucket=bucket)

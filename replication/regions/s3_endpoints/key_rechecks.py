@@ -1,0 +1,141 @@
+"""Rechecks keys that were sent although another node may have had a newer state.
+
+That happens while no majority answers, when a claim may have expired, and when another region
+writes to the same bucket. The recheck makes the copy converge.
+"""
+
+import logging
+from collections.abc import Sequence
+from datetime import timedelta
+
+from cluster.errors import PeerError
+from replication.core.rules import Rule, by_rank, facts_of
+from replication.log.core.circuit_breaker import Permission
+from replication.log.sending import link_breakers
+from replication.models import (
+    BucketReplicationConfig,
+    RegionKind,
+    ReplicationRegion,
+    UnconfirmedKey,
+)
+from replication.regions.s3_endpoints.endpoint_connection import Connection, connect
+from replication.regions.s3_endpoints.errors import result_of, translated
+from replication.regions.s3_endpoints.key_sync import Certainty, KeyUpdate, sync_key
+from replication.regions.s3_endpoints.outgoing import event_of
+from rs3gw.common import clock
+from rs3gw.storage import selectors
+
+logger = logging.getLogger(__name__)
+ROUND_SECONDS = 20.0
+FIRST_WAIT = timedelta(seconds=5)
+PAUSE = timedelta(seconds=30)
+RECHECKS_MAX = 12
+DUE_MAX = 200
+OPTIONAL_MAX = 5_000
+
+
+def schedule_recheck(region: str, bucket: str, key: str, *, is_optional: bool = False) -> None:
+    """Schedule a recheck of a key; an optional one is dropped if many are waiting."""
+    if is_optional and UnconfirmedKey.objects.filter(region=region).count() >= OPTIONAL_MAX:
+        # Regular comparisons find the others.
+        return
+    UnconfirmedKey.objects.get_or_create(
+        region=region,
+        bucket=bucket,
+        key=key,
+        defaults={"next_look_at": clock.utcnow() + FIRST_WAIT},
+    )
+
+
+def _postpone(row: UnconfirmedKey) -> bool:
+    """Schedule the next recheck; return False after the last one.
+
+    The last wait is more than five hours. A version that is still unknown by then was lost with its
+    node, and the S3 region has the only copy.
+    """
+    if row.looks + 1 >= RECHECKS_MAX:
+        row.delete()
+        return False
+    row.looks += 1
+    row.next_look_at = clock.utcnow() + FIRST_WAIT * 2**row.looks
+    row.save()
+    return True
+
+
+def _pause(row: UnconfirmedKey) -> None:
+    """Delay a recheck without counting it as an attempt."""
+    row.next_look_at = clock.utcnow() + PAUSE
+    row.save()
+
+
+def recheck_due() -> int:
+    """Synchronise the unconfirmed keys that are due; return how many are confirmed now."""
+    confirmed = 0
+    for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):
+        due = UnconfirmedKey.objects.filter(region=region.name, next_look_at__lte=clock.utcnow())
+        rows = list(due.order_by("next_look_at")[:DUE_MAX])
+        link = link_breakers.of_region(region.name)
+        if rows and link_breakers.get(link).permission(clock.now()) is Permission.SEND:
+            try:
+                confirmed += _recheck(region, rows)
+            except PeerError as error:
+                logger.info("%s keys at %s wait: %s", len(rows), region.name, error.message)
+    return confirmed
+
+
+def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
+    enabled = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
+    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
+    if not rules:
+        UnconfirmedKey.objects.filter(region=region.name).delete()
+        return 0
+    connection = connect(region, rules[0].target_bucket)
+    deadline = clock.monotonic() + ROUND_SECONDS
+    confirmed = 0
+    for row in rows:
+        certainty = _recheck_key(connection, rules, row, deadline)
+        confirmed += certainty is Certainty.SURE
+        if certainty is Certainty.UNCLAIMED or clock.monotonic() > deadline:
+            # No majority answers now, so the other keys can wait.
+            break
+    return confirmed
+
+
+def _recheck_key(
+    connection: Connection, rules: Sequence[Rule], row: UnconfirmedKey, deadline: float
+) -> Certainty:
+    update = _update_of(rules, row)
+    if update is None:
+        row.delete()
+        return Certainty.SURE
+    try:
+        with translated(connection.address):
+            _, certainty = sync_key(connection, update, lambda: clock.monotonic() > deadline)
+    except Exception as error:
+        result = result_of(error)
+        if result is None:
+            raise
+        certainty = Certainty.OVERTAKEN
+        if result.code != "parked":
+            _pause(row)
+            return certainty
+    if certainty is Certainty.SURE:
+        row.delete()
+    elif certainty is Certainty.UNCLAIMED:
+        _pause(row)
+    elif not _postpone(row):
+        logger.warning("%s has a version that this region does not know; keeping it", row)
+    return certainty
+
+
+def _update_of(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | None:
+    """Return the update for an unconfirmed key; None if no rule sends it any more."""
+    bucket = selectors.find_bucket(row.bucket)
+    if bucket is None:
+        return None
+    entry = selectors.find_entry(bucket, row.key)
+    facts = None if entry is None else facts_of(event_of(bucket, entry))
+    for rule in rules:
+        if rule.bucket == row.bucket and (facts is None or rule.filter.accepts(facts)):
+            return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)
+    return None

@@ -1,0 +1,384 @@
+"""Synchronises one key with its copy in an S3 region.
+
+A node always sends the key's current state, whichever event named it. Two nodes may do this for one
+key at the same time. These steps keep the older state from winning:
+
+1. A node claims the key from a majority of the members and learns what they know of it; they learn
+   what it knows. So of two nodes the second one knows at least what the first one sent.
+2. Under the claim it reads the remote object, and replaces it only if its own state is later.
+3. If no majority answers, or the claim may have run out before the destination was done, the key
+   is recorded and synchronised again, by steps 1 and 2
+   (`replication.regions.s3_endpoints.key_rechecks`).
+
+Parts of a large object are uploaded before the claim; only the completion happens under it.
+"""
+
+import contextlib
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any
+
+from botocore.exceptions import ConnectionError as BotocoreConnectionError
+from botocore.exceptions import HTTPClientError
+from django.conf import settings
+
+from replication.core.failure_causes import Cause
+from replication.core.rules import OnExit, Rule, facts_of
+from replication.log.errors import EventRefused, ReadRefused
+from replication.log.writes import quorum_reads
+from replication.log.writes.quorum_reads import CLAIM_SECONDS
+from replication.models import AppliedActor
+from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
+from replication.regions.s3_endpoints.copy_marks import Mark
+from replication.regions.s3_endpoints.core import Found, Identity, Step, next_step, place_of
+from replication.regions.s3_endpoints.endpoint_client import open_client
+from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
+from replication.regions.s3_endpoints.errors import (
+    Unfinished,
+    ignoring,
+    is_bucket_missing,
+    is_unsupported,
+)
+from replication.regions.s3_endpoints.outgoing import (
+    Outgoing,
+    content_of,
+    event_of,
+    identity_of,
+    outgoing,
+    takes_long,
+)
+from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
+from replication.regions.transforms.core.event_rewriting import new_key, route_of
+from rs3gw.common import clock, hlc
+from rs3gw.common.s3_client.error_responses import is_absent
+from rs3gw.storage import rows, selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import key_context
+from rs3gw.storage.core.upload_check import difference
+from rs3gw.storage.models import Bucket, ClockShard
+
+# If a claim is older than this, another node may have claimed the key.
+SURE_SECONDS = CLAIM_SECONDS / 2
+# For older writes, regular comparisons are enough to find such conflicts.
+CONTENDED_SECONDS = 3600
+NOT_OURS = (
+    "The key is deleted here, and the object there was not written by this region. Delete it there "
+    "by hand, or skip this change."
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyUpdate:
+    """A key to synchronise.
+
+    Attributes:
+        gone_versions: Ids of versions that were deleted for good.
+        has_new_tags: Whether the tags there must be compared even if the object is the same.
+        was_deleted: Whether a delete of the key is among the changes that are sent.
+    """
+
+    bucket: Bucket
+    key: str
+    rule: Rule
+    gone_versions: Collection[str] = ()
+    has_new_tags: bool = False
+    was_deleted: bool = False
+
+
+class Certainty(Enum):
+    """Whether the copy is known to match the local state; if not, it is checked again later."""
+
+    SURE = "sure"
+    # No majority of the members answered, or the claim may have run out.
+    UNCLAIMED = "unclaimed"
+    # The region shows a later version that is not known here yet.
+    OVERTAKEN = "overtaken"
+    # Another region, which claims no keys here, may have sent its state at the same moment.
+    CONTENDED = "contended"
+
+
+def sync_key(
+    connection: Connection, update: KeyUpdate, is_over: Callable[[], bool]
+) -> tuple[int, Certainty]:
+    """Update the copy of a key to its local state; return the bytes sent and the certainty.
+
+    `is_over` returns whether the time of this turn is used up.
+
+    Raises:
+        Unfinished: Some parts of a large object are uploaded, and others are left.
+        KeyClaimed: Another node is working on this key.
+        EventRefused: An operator must act.
+        ClientError: The region refused.
+    """
+    remote = RemoteKey(connection, update.rule.target_bucket, new_key(update.key, update.rule))
+    sent_bytes, ready = _prepare(remote, update, is_over)
+    started = clock.monotonic()
+    with contextlib.ExitStack() as stack:
+        is_claimed = True
+        try:
+            stack.enter_context(
+                quorum_reads.claimed(update.bucket, update.key, purpose=connection.region)
+            )
+        except ReadRefused:
+            is_claimed = False
+        more_bytes, step = _apply(remote, update, ready)
+    if step is Step.WAIT:
+        certainty = Certainty.OVERTAKEN
+    elif not is_claimed or clock.monotonic() - started >= SURE_SECONDS:
+        certainty = Certainty.UNCLAIMED
+    elif connection.is_shared and _is_contended(update, step):
+        certainty = Certainty.CONTENDED
+    else:
+        certainty = Certainty.SURE
+    return sent_bytes + more_bytes, certainty
+
+
+def _is_contended(update: KeyUpdate, step: Step) -> bool:
+    """Return whether another region may have changed the key since it was read."""
+    if step is Step.DELETE:
+        return True
+    entry = selectors.find_entry(update.bucket, update.key) if step is Step.COPY else None
+    age_ms = 0 if entry is None else clock.now_ms() - hlc.physical_ms(entry.hlc)
+    return entry is not None and age_ms < CONTENDED_SECONDS * 1000
+
+
+@dataclass(frozen=True, slots=True)
+class _Ready:
+    """A version that is ready to send; `complete` finishes its multipart upload."""
+
+    prepared: Outgoing
+    complete: Callable[[], None] | None = None
+
+
+def _prepare(
+    remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
+) -> tuple[int, _Ready | None]:
+    """Do the slow work before the key is claimed: transform the body and upload parts."""
+    rule, source = update.rule, update.bucket
+    entry = selectors.find_entry(source, update.key)
+    known = remote.features.known
+    if entry is None or not takes_long(entry, rule, known) or not _matches_rule(update, entry):
+        return 0, None
+    found, _ = _read_remote(remote, update, entry)
+    if next_step(identity_of(entry, rule), found) is not Step.COPY:
+        return 0, None
+    prepared = outgoing(source, entry, rule, known)
+    if not prepared.pieces:
+        return 0, _Ready(prepared)
+    sent_bytes, complete = endpoint_connection.or_create(
+        remote, source, lambda: resumable_uploads.put_pieces(remote, prepared, rule, is_over)
+    )
+    return sent_bytes, _Ready(prepared, complete)
+
+
+def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
+    """Return whether the rule matches the version that the key shows now."""
+    return update.rule.filter.accepts(facts_of(event_of(update.bucket, entry)))
+
+
+def _apply(remote: RemoteKey, update: KeyUpdate, ready: _Ready | None) -> tuple[int, Step]:
+    """Update a key at the endpoint; return the bytes sent and the action taken."""
+    rule = update.rule
+    if rule.version_deletes:
+        for version_id in update.gone_versions:
+            _drop_version(remote, version_id)
+    entry = selectors.find_version(update.bucket, update.key)
+    found, mark = _read_remote(remote, update, entry)
+    if entry is None and not _was_here(remote, update, found):
+        return 0, Step.NOTHING
+    if entry is None or entry.is_delete_marker:
+        is_plain = entry is not None or not update.bucket.versioning
+        is_allowed = rule.delete_markers if is_plain else rule.version_deletes
+        return 0, _delete(remote, found, mark) if is_allowed else Step.NOTHING
+    if not _matches_rule(update, entry):
+        is_leaving = rule.on_exit is OnExit.REMOVE and _is_own(remote, update, found)
+        return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
+    wanted = identity_of(entry, rule)
+    step = next_step(wanted, found)
+    if step is not Step.COPY:
+        resumable_uploads.abort(remote)
+        if step is Step.NOTHING and update.has_new_tags:
+            prepared = outgoing(update.bucket, entry, rule, remote.features.known)
+            _put_tags(remote, prepared.headers.tags)
+        return 0, step
+    if update.bucket.versioning and keeps_newer_version(wanted, found, rule):
+        return 0, Step.NOTHING
+    sent_bytes = _copy(remote, update, entry, ready)
+    _remove_old_sidecar(remote, update, mark)
+    return sent_bytes, step
+
+
+def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> None:
+    """Delete the sidecar of the copy that was just replaced."""
+    if mark.sidecar and not update.bucket.versioning:
+        head = head_or_none(remote)
+        # If the object has the same bytes as before, its sidecar has the same key.
+        if head is not None and head.mark.sidecar != mark.sidecar:
+            copy_marks.remove_sidecar(remote, mark)
+
+
+def _was_here(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
+    """Return whether a key that is gone was in this bucket, not in an earlier one of its name.
+
+    The copies of an earlier bucket stay, unless its keys were deleted one by one.
+    """
+    is_known = update.was_deleted or bool(rows.read_siblings(update.bucket.pk, update.key))
+    return is_known or _is_own(remote, update, found)
+
+
+def _is_own(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
+    """Return whether this region wrote the object to this key; CopyObject copies marks too."""
+    passage = route_of(update.rule, settings.RS3GW_REGION)
+    place = place_of(passage.incarnation(str(update.bucket.incarnation)), remote.key)
+    return found is not None and found.identity is not None and found.identity.place == place
+
+
+def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _Ready | None) -> int:
+    rule = update.rule
+    if ready is None or not ready.prepared.identity.is_same_copy(identity_of(entry, rule)):
+        if takes_long(entry, rule, remote.features.known):
+            raise Unfinished("a newer version was written meanwhile")
+        ready = _Ready(outgoing(update.bucket, entry, rule, remote.features.known))
+    if ready.complete is not None:
+        ready.complete()
+        return 0
+    resumable_uploads.abort(remote)
+    prepared = ready.prepared
+    return endpoint_connection.or_create(
+        remote, update.bucket, lambda: resumable_uploads.put_whole(remote, prepared, rule)
+    )
+
+
+def keeps_newer_version(wanted: Identity, found: Found | None, rule: Rule) -> bool:
+    """Return whether the rule keeps a newer remote version that was deleted here."""
+    if rule.version_deletes or found is None or found.identity is None:
+        return False
+    return found.identity.order_key() > wanted.order_key()
+
+
+def _delete(remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
+    """Delete this region's copy, unless a later version is there; return the action taken."""
+    resumable_uploads.abort(remote)
+    step = next_step(None, found)
+    if step is Step.ASK:
+        raise EventRefused(NOT_OURS, Cause.NOT_OURS)
+    if step is Step.DELETE:
+        # DeleteObject is not idempotent, so boto3 must not retry it.
+        client = open_client(replace(remote.connection.access, attempts=1))
+        try:
+            client.delete_object(**remote.named())
+        except (BotocoreConnectionError, HTTPClientError):
+            # The delete may have succeeded, and a second one would add a second delete marker.
+            if head_or_none(remote) is not None:
+                client.delete_object(**remote.named())
+        copy_marks.remove_sidecar(remote, mark)
+    return step
+
+
+def _read_remote(
+    remote: RemoteKey, update: KeyUpdate, entry: Entry | None
+) -> tuple[Found | None, Mark]:
+    """Return the remote object, None if there is none, and its mark."""
+    head = head_or_none(remote)
+    if head is None:
+        return None, Mark()
+    return found_of(remote, update.bucket, update.key, head, entry, update.rule), head.mark
+
+
+def head_or_none(remote: RemoteKey) -> RemoteObject | None:
+    with ignoring(is_absent):
+        return resumable_uploads.head(remote)
+    return None
+
+
+def found_of(
+    remote: RemoteKey,
+    bucket: Bucket,
+    key: str,
+    head: RemoteObject,
+    entry: Entry | None,
+    rule: Rule,
+) -> Found:
+    """Compare a remote object with this node's index."""
+    identity = head.mark.identity
+    return Found(
+        identity=identity,
+        is_known=identity is None or _is_known(bucket, key, identity),
+        is_intact=entry is None or _is_intact(remote, head, entry, rule),
+    )
+
+
+def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
+    """Return whether a copy has the bytes that were sent; True for a copy of another version."""
+    identity = head.mark.identity
+    written = entry.as_written()
+    if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
+        return True
+    sent = resumable_uploads.content_begun(remote, identity) or head.mark.content
+    sent = sent or content_of(entry, rule, identity.shape)
+    if not difference(sent, head.content):
+        return True
+    if not remote.features.has_opaque_tags(remote.bucket, head.encryption):
+        return False
+    return not difference(sent, replace(head.content, etag=""))
+
+
+def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
+    """Return whether this node's index has applied a version."""
+    actor, seq = identity.actor, identity.seq
+    siblings = rows.read_siblings(bucket.pk, key)
+    if key_context(siblings).covers(actor, seq):
+        return True
+    if ClockShard.objects.filter(actor=actor, seq__gte=seq).exists():
+        return True
+    return AppliedActor.objects.filter(actor=actor, frontier__gte=seq).exists()
+
+
+def _drop_version(remote: RemoteKey, version_id: str) -> None:
+    """Delete the copy of a version that was deleted for good here, if versions are kept there."""
+    if not remote.features.known.versioning:
+        return
+    versions = []
+    with ignoring(is_absent), ignoring(is_unsupported), ignoring(is_bucket_missing):
+        versions = _versions_of(remote)
+    for version in versions:
+        if version.get("VersionId", "null") == "null":
+            continue
+        mark = resumable_uploads.head(remote, version["VersionId"]).mark
+        if mark.identity is not None and mark.identity.version_id == version_id:
+            remote.client.delete_object(**remote.named(), VersionId=version["VersionId"])
+            copy_marks.remove_sidecar(remote, mark)
+
+
+def _versions_of(remote: RemoteKey) -> list[Mapping[str, Any]]:
+    """Return the versions of a key; a listing has them before those of longer keys."""
+    pages = remote.client.get_paginator("list_object_versions")
+    of_key: list[Mapping[str, Any]] = []
+    for page in pages.paginate(Bucket=remote.bucket, Prefix=remote.key):
+        versions = page.get("Versions", [])
+        of_key += [version for version in versions if version["Key"] == remote.key]
+        if any(version["Key"] != remote.key for version in versions):
+            break
+    return of_key
+
+
+def _put_tags(remote: RemoteKey, tags: Mapping[str, str]) -> None:
+    """Give the copy the tags that the version has here, if the region has tags."""
+    if has_tags(remote, tags):
+        return
+    pairs = [{"Key": name, "Value": text} for name, text in tags.items()]
+    with ignoring(is_unsupported):
+        if pairs:
+            remote.client.put_object_tagging(**remote.named(), Tagging={"TagSet": pairs})
+        else:
+            remote.client.delete_object_tagging(**remote.named())
+
+
+def has_tags(remote: RemoteKey, tags: Mapping[str, str]) -> bool:
+    """Return whether a remote object has these tags; True if the endpoint has no tags at all."""
+    if remote.features.known.tags:
+        with ignoring(is_unsupported):
+            answer = remote.client.get_object_tagging(**remote.named())
+            return {tag["Key"]: tag["Value"] for tag in answer.get("TagSet", [])} == dict(tags)
+    return True

@@ -1,0 +1,388 @@
+"""Uploads objects to an S3 region: in one request, or in parts that survive a restart.
+
+The destination lists the parts that have arrived, and this node stores the upload id and each
+part's ETag. So no part is sent twice, whichever side restarts.
+
+An object counts as sent when the region's response, or a HEAD request, confirms its bytes.
+"""
+
+import base64
+import contextlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from email.header import Header
+from email.utils import parsedate_to_datetime
+from typing import Any
+from urllib.parse import urlencode
+
+from botocore.exceptions import ClientError
+
+from replication.core.rules import Rule
+from replication.log.core.circuit_breaker import Outcome
+from replication.log.errors import DestinationRefused, NotStored
+from replication.models import ForeignPart, ForeignUpload
+from replication.regions.s3_endpoints import copy_marks
+from replication.regions.s3_endpoints.copy_marks import Mark, tag_of
+from replication.regions.s3_endpoints.core import Identity, Piece, parse_identity
+from replication.regions.s3_endpoints.endpoint_connection import RemoteKey
+from replication.regions.s3_endpoints.errors import Unfinished, is_refusal
+from replication.regions.s3_endpoints.feature_detection import PLAIN_ENCRYPTION
+from replication.regions.s3_endpoints.outgoing import Outgoing
+from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
+from rs3gw.common.s3_client.error_responses import is_upload_missing
+from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
+from rs3gw.storage.core.capabilities import Capabilities
+from rs3gw.storage.core.checksums import multipart_etag
+from rs3gw.storage.core.upload_check import Content, difference, is_proved
+
+# Smaller bodies are read into memory once, for the signature and for sending.
+WHOLE_BYTES_MAX = 2**20
+DEFAULT_CLASS = "STANDARD"
+# With these encryptions, the entity tag is the MD5 of what was sent.
+PLAIN_ENCRYPTIONS = (None, "", PLAIN_ENCRYPTION)
+_HEADERS = {
+    "cache_control": "CacheControl",
+    "content_disposition": "ContentDisposition",
+    "content_encoding": "ContentEncoding",
+    "content_language": "ContentLanguage",
+    "content_type": "ContentType",
+    "website_redirect": "WebsiteRedirectLocation",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemoteObject:
+    """A remote object as HeadObject describes it; `encryption` is "" for none."""
+
+    mark: Mark
+    content: Content
+    encryption: str = ""
+
+
+def head(remote: RemoteKey, version_id: str = "") -> RemoteObject:
+    """Send HeadObject for a key or one of its versions; raise `ClientError` if that fails."""
+    extra = {"VersionId": version_id} if version_id else {}
+    if _needs_sha256(remote):
+        extra["ChecksumMode"] = "ENABLED"
+    answer = remote.client.head_object(**remote.named(), **extra)
+    mark = copy_marks.read(remote, answer)
+    encryption = str(answer.get("ServerSideEncryption", ""))
+    return RemoteObject(mark=mark, content=_reported_content(remote, answer), encryption=encryption)
+
+
+def _reported_content(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
+    """Return the size and hashes that a response reports."""
+    is_plain = answer.get("ServerSideEncryption") in PLAIN_ENCRYPTIONS
+    has_tag = is_plain and remote.bucket not in remote.features.known.opaque_tag_buckets
+    return Content(
+        etag=tag_of(answer).lower() if has_tag else "",
+        size_bytes=answer.get("ContentLength"),
+        sha256=_hex(str(answer.get("ChecksumSHA256", ""))),
+    )
+
+
+def _needs_sha256(remote: RemoteKey) -> bool:
+    """Return whether the endpoint supports SHA-256, and its entity tags are not MD5 hashes."""
+    known = remote.features.known
+    return known.sha256 and remote.bucket in known.opaque_tag_buckets
+
+
+def _confirm(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
+    """Raise `NotStored` unless the response, or else a HEAD request, matches what was sent."""
+    if not is_proved(sent, _check_content(remote, sent, answer)):
+        _check_content(remote, sent, remote.client.head_object(**remote.named()))
+
+
+def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> Content:
+    """Return the content that a response reports; raise `NotStored` if it is not `sent`."""
+    encryption = answer.get("ServerSideEncryption", "")
+    if encryption not in PLAIN_ENCRYPTIONS:
+        remote.features.note_opaque_tags(remote.bucket)
+    reported = _reported_content(remote, answer)
+    problem = difference(sent, reported)
+    if problem and reported.etag and remote.features.has_opaque_tags(remote.bucket, encryption):
+        reported = _reported_content(remote, answer)
+        problem = difference(sent, reported)
+    if problem:
+        raise NotStored(f"{remote.bucket}/{remote.key} was stored with different data: {problem}")
+    return reported
+
+
+def _arguments_of(remote: RemoteKey, prepared: Outgoing, rule: Rule, mark: Mark) -> dict[str, Any]:
+    """Return the boto3 arguments for an object's headers, tags and metadata."""
+    headers = prepared.headers
+    texts = {name: getattr(headers, field) for field, name in _HEADERS.items()}
+    if headers.storage_class != DEFAULT_CLASS or rule.storage_class:
+        texts["StorageClass"] = headers.storage_class
+    if remote.features.known.tags:
+        texts["Tagging"] = urlencode(headers.tags)
+    if headers.encryption:
+        # What is encrypted here is encrypted there too, with a key of the endpoint.
+        texts["ServerSideEncryption"] = PLAIN_ENCRYPTION
+    arguments: dict[str, Any] = {name: text for name, text in texts.items() if text}
+    with contextlib.suppress(ValueError, TypeError):
+        arguments["Expires"] = parsedate_to_datetime(headers.expires)
+    marks = mark.to_metadata() if _has_room(remote, prepared, mark) else {}
+    return arguments | {"Metadata": {**_user_metadata(prepared), **marks}}
+
+
+def _user_metadata(prepared: Outgoing) -> dict[str, str]:
+    return {name: _as_ascii(text) for name, text in prepared.headers.metadata.items()}
+
+
+def _has_room(remote: RemoteKey, prepared: Outgoing, mark: Mark) -> bool:
+    return copy_marks.has_room(_user_metadata(prepared), mark, remote.features.known.metadata_bytes)
+
+
+def _mark_of(prepared: Outgoing, etag: str = "") -> Mark:
+    content = Content(etag=etag, size_bytes=prepared.entry.size_bytes)
+    return Mark(identity=prepared.identity, content=None if prepared.is_unchanged else content)
+
+
+def _as_ascii(text: str) -> str:
+    """Encode a text that is not ASCII for a header, as mail does (RFC 2047)."""
+    return text if text.isascii() else Header(text, "utf-8").encode(linesep="", maxlinelen=10**6)
+
+
+def put_whole(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> int:
+    """Send an object in one request and return its size; raises `NotStored` as `_confirm` does."""
+    size_bytes = prepared.entry.size_bytes
+    md5 = prepared.md5 or md5_of(_body(prepared, 0, size_bytes))
+    mark = _mark_of(prepared, md5)
+    sha256 = prepared.sha256 if _needs_sha256(remote) else ""
+
+    def send() -> Any:
+        return remote.client.put_object(
+            **remote.named(),
+            **_arguments_of(remote, prepared, rule, mark),
+            **checksum_argument(md5, sha256 if remote.features.known.sha256 else ""),
+            Body=_body(prepared, 0, size_bytes),
+            ContentLength=size_bytes,
+        )
+
+    answer = remote.features.adapted(remote.bucket, send)
+    _confirm(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
+    _write_sidecar(remote, prepared, mark, answer)
+    return size_bytes
+
+
+def _write_sidecar(
+    remote: RemoteKey, prepared: Outgoing, mark: Mark, answer: Mapping[str, Any]
+) -> None:
+    if not _has_room(remote, prepared, mark):
+        copy_marks.write_sidecar(remote, tag_of(answer), mark)
+
+
+def _body(prepared: Outgoing, start: int, size_bytes: int) -> RangeReader | bytes:
+    reader = RangeReader(prepared.open, start, size_bytes)
+    return reader.read() if size_bytes <= WHOLE_BYTES_MAX else reader.prime()
+
+
+def _hex(base64_text: str) -> str:
+    """Return a checksum in hex; "" for a multipart checksum, which is no hash of the bytes."""
+    try:
+        return base64.b64decode(base64_text, validate=True).hex()
+    except ValueError:
+        return ""
+
+
+def put_pieces(
+    remote: RemoteKey, prepared: Outgoing, rule: Rule, is_over: Callable[[], bool]
+) -> tuple[int, Callable[[], None]]:
+    """Upload the missing parts; return the bytes sent, and a function that completes the upload.
+
+    Raises:
+        Unfinished: `is_over()` was true after a part, and others are left.
+        NotStored: The endpoint stored other bytes for a part.
+    """
+    resumed = _resume(remote, prepared)
+    upload, listed = resumed or (_begin(remote, prepared, rule), {})
+    parts = {part.number: part for part in upload.parts.all()}
+    sent_bytes, is_first = 0, True
+    for piece in prepared.pieces:
+        number, tag = piece.number, listed.get(piece.number, "")
+        if tag and number in parts and parts[number].etag.strip('"') == tag:
+            continue
+        if not is_first and is_over():
+            raise Unfinished(f"{len(parts)} of {len(prepared.pieces)} parts are uploaded")
+        is_first = False
+        part = None if upload.has_sha256 else _recover_part(prepared, upload, piece, tag)
+        if part is None:
+            part = _put_piece(remote, prepared, upload, piece)
+            sent_bytes += piece.size_bytes
+        parts[number] = part
+    return sent_bytes, lambda: _complete(remote, prepared, upload, parts)
+
+
+def _recover_part(
+    prepared: Outgoing, upload: ForeignUpload, piece: Piece, tag: str
+) -> ForeignPart | None:
+    """Return a part that has arrived although its response was lost; None if that is unsure."""
+    md5 = piece.md5 or md5_of(_body(prepared, piece.start, piece.size_bytes))
+    return _record_part(upload, piece, md5, tag) if tag == md5 else None
+
+
+def _record_part(
+    upload: ForeignUpload, piece: Piece, md5: str, tag: str, sha256: str = ""
+) -> ForeignPart:
+    part, _ = ForeignPart.objects.update_or_create(
+        upload=upload, number=piece.number, defaults={"md5": md5, "etag": tag, "sha256": sha256}
+    )
+    return part
+
+
+def _put_piece(
+    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload, piece: Piece
+) -> ForeignPart:
+    """Upload a part and record its entity tag."""
+    body = _body(prepared, piece.start, piece.size_bytes)
+    md5 = piece.md5 or md5_of(body)
+    sha256 = sha256_of(body) if upload.has_sha256 else ""
+    answer = _at_endpoint(remote, upload).put_part(piece.number, body, md5=md5, sha256=sha256)
+    _check_content(remote, Content(etag=md5, sha256=sha256), answer)
+    return _record_part(upload, piece, md5, str(answer["ETag"]), sha256)
+
+
+def _at_endpoint(remote: RemoteKey, upload: ForeignUpload) -> MultipartUpload:
+    return MultipartUpload(remote.client, remote.named(), upload.upload_id)
+
+
+def _complete(
+    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload, parts: Mapping[int, ForeignPart]
+) -> None:
+    """Complete a multipart upload.
+
+    Raises:
+        NotStored: The endpoint stored other bytes.
+        Unfinished: The endpoint wants other parts; the next turn sends them.
+        DestinationRefused: The endpoint has aborted the upload.
+    """
+    chosen = [parts[piece.number] for piece in prepared.pieces]
+    is_plain = all(part.etag.strip('"') == part.md5 for part in chosen)
+    upload.etag = multipart_etag([part.md5 for part in chosen]) if is_plain else ""
+    upload.save(update_fields=["etag"])
+    listed = [Part(number=part.number, etag=part.etag, sha256=part.sha256) for part in chosen]
+    seen = remote.features.known
+    try:
+        answer = _at_endpoint(remote, upload).complete(listed)
+    except ClientError as error:
+        if is_refusal(error) and _wants_even_parts(remote, prepared, seen):
+            abort(remote)
+            raise Unfinished("the endpoint requires parts of equal size") from None
+        raise
+    if answer is None:
+        answer = _completed_before(remote, prepared, upload)
+    try:
+        _confirm(remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer)
+    except NotStored:
+        # Keep the upload's row: it has the expected ETag.
+        upload.parts.all().delete()
+        raise
+    _write_sidecar(remote, prepared, _mark_of(prepared), answer)
+    upload.delete()
+
+
+def _completed_before(
+    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload
+) -> Mapping[str, Any]:
+    """Return the object's description, if an upload was completed and its answer lost.
+
+    Raises:
+        DestinationRefused: It was not completed; the next attempt begins another upload.
+    """
+    with contextlib.suppress(ClientError):
+        answer: Mapping[str, Any] = remote.client.head_object(**remote.named())
+        identity = copy_marks.read(remote, answer).identity
+        metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
+        # A sidecar is written after the object, so it may be missing.
+        needs_sidecar = not _has_room(remote, prepared, _mark_of(prepared))
+        is_unmarked = needs_sidecar and metadata == _user_metadata(prepared)
+        if prepared.identity.is_same_copy(identity) or is_unmarked:
+            return answer
+    upload.delete()
+    text = f"The upload of {remote.bucket}/{remote.key} was aborted there. It will restart."
+    raise DestinationRefused(text, Outcome.FAILED)
+
+
+def _wants_even_parts(remote: RemoteKey, prepared: Outgoing, seen: Capabilities) -> bool:
+    """Return whether an upload was refused because its parts have different sizes."""
+    if len({piece.size_bytes for piece in prepared.pieces[:-1]}) <= 1 or not seen.uneven_parts:
+        return False
+    remote.features.detect_again(remote.bucket, seen, has_parts=True)
+    return not remote.features.known.uneven_parts
+
+
+def _uploads_of(remote: RemoteKey) -> Any:
+    return ForeignUpload.objects.filter(
+        region=remote.connection.region, bucket=remote.bucket, key=remote.key
+    )
+
+
+def _begin(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> ForeignUpload:
+    def create() -> tuple[str, bool]:
+        has_sha256 = _needs_sha256(remote)
+        arguments = _arguments_of(remote, prepared, rule, _mark_of(prepared))
+        if has_sha256:
+            arguments["ChecksumAlgorithm"] = "SHA256"
+        begun = MultipartUpload.begin(remote.client, remote.named(), **arguments)
+        return begun.upload_id, has_sha256
+
+    upload_id, has_sha256 = remote.features.adapted(remote.bucket, create)
+    upload, _ = ForeignUpload.objects.update_or_create(
+        region=remote.connection.region,
+        bucket=remote.bucket,
+        key=remote.key,
+        defaults={
+            "identity": prepared.identity.to_text(),
+            "upload_id": upload_id,
+            "has_sha256": has_sha256,
+        },
+    )
+    upload.parts.all().delete()
+    return upload
+
+
+def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[int, str]] | None:
+    """Return this version's upload and its parts' entity tags; None if a new one is needed.
+
+    An upload that disappeared after its last part may have been completed, so it is returned with
+    all parts.
+    """
+    upload = _uploads_of(remote).first()
+    if upload is None:
+        return None
+    if not prepared.identity.is_same_copy(parse_identity(upload.identity)):
+        abort(remote)
+        return None
+    try:
+        return upload, _list_parts(remote, prepared, upload)
+    except ClientError as error:
+        if not is_upload_missing(error):
+            raise
+    known = {part.number: part.etag.strip('"') for part in upload.parts.all()}
+    return (upload, known) if set(known) >= {piece.number for piece in prepared.pieces} else None
+
+
+def _list_parts(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dict[int, str]:
+    sizes = {piece.number: piece.size_bytes for piece in prepared.pieces}
+    return {
+        part["PartNumber"]: tag_of(part)
+        for part in _at_endpoint(remote, upload).list_parts()
+        if sizes.get(part["PartNumber"]) == part["Size"]
+    }
+
+
+def abort(remote: RemoteKey) -> None:
+    """Abort a key's multipart upload and delete its row."""
+    for row in _uploads_of(remote):
+        with contextlib.suppress(ClientError):
+            _at_endpoint(remote, row).abort()
+        row.delete()
+
+
+def content_begun(remote: RemoteKey, identity: Identity) -> Content | None:
+    """Return the expected content of an upload whose completion is unconfirmed, or None."""
+    upload = _uploads_of(remote).exclude(etag="").first()
+    if upload is None or not identity.is_same_copy(parse_identity(upload.identity)):
+        return None
+    return Content(etag=upload.etag)

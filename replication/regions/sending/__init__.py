@@ -1,0 +1,1 @@
+"""Selects the events for each remote region, and sends them there."""

@@ -1,0 +1,120 @@
+"""Builds the route to each remote region: its sender, and the events that rules select."""
+
+from collections.abc import Collection, Sequence
+
+from django.conf import settings
+
+from replication.core.region import elected_order
+from replication.core.rules import Rule, by_rank, choose, choose_leaving
+from replication.log import bucket_owners
+from replication.log.core.envelope import EVENTS_MAX
+from replication.log.event_log import LogEntry
+from replication.log.senders import Parcel, Route, Select, Sender
+from replication.log.sending import event_transport
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions import pairing_keys
+from replication.regions.core.shares import Share
+from replication.regions.delete_guard.delete_counts import GuardedSender
+from replication.regions.sending.region_sender import RegionSender
+from rs3gw.common import database, identity, process_state
+
+# Each object is a request of its own there, and a lane's lease lasts a minute.
+S3_EVENTS_MAX = 100
+S3_SMALL_BYTES_MAX = 16 * 2**20
+
+# Everything that a route is built from.
+_SETTINGS = (
+    "SELECT r.*, p.*, c.* FROM replication_replicationregion r "
+    "LEFT JOIN replication_regionpairing p ON p.region = r.name "
+    "LEFT JOIN replication_bucketreplicationconfig c ON c.region_id = r.id AND c.is_enabled "
+    "WHERE r.name = %s AND r.is_enabled ORDER BY c.id"
+)
+_routes: dict[str, tuple[list[database.Row], Route | None]] = process_state.resettable({})
+
+
+def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
+    """Return the route to a region, or None if nothing may be sent there now.
+
+    It is the same object until a setting changes, so that a lane can keep its connection.
+
+    Args:
+        former: Earlier rules to that region whose copies are still being removed.
+    """
+    if former:
+        return _build_route(name, former)
+    # The settings are read first, so the next call notices a change made in between.
+    rows, cached = database.fetch_all(_SETTINGS, (name,)), _routes.get(name)
+    if cached is None or cached[0] != rows:
+        cached = _routes[name] = (rows, _build_route(name, ()))
+    return cached[1]
+
+
+def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
+    region = ReplicationRegion.objects.filter(name=name, is_enabled=True).first()
+    if region is None:
+        return None
+    # With the rules of deleted buckets, whose last changes may still wait.
+    enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
+    if region.kind == RegionKind.S3:
+        # An S3 endpoint does not count deletes, so the sender does.
+        return Route(
+            lambda: GuardedSender(_s3_sender(region, [*rules, *former]), name),
+            _region_selector(rules),
+            events_max=S3_EVENTS_MAX,
+            small_bytes_max=S3_SMALL_BYTES_MAX,
+        )
+
+    def connect() -> Sender:
+        sender = connect_to(destination_of(region))
+        return GuardedSender(sender, name) if settings.RS3GW_DELETE_GUARD_SENDING else sender
+
+    select = _region_selector(rules, name, pairing_keys.agreed(name))
+    # Where tags decide, a change of tags is sent as two events: the object, and the change.
+    may_double = any(rule.filter.looks_at_tags() for rule in rules)
+    return Route(connect, select, events_max=EVENTS_MAX // 2 if may_double else EVENTS_MAX)
+
+
+def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
+    # The client library takes seconds and 30 MiB: only nodes with such a region load it.
+    from replication.regions.s3_endpoints import sender
+
+    # The first rule's destination tests the link, and that of a deleted bucket may be gone too.
+    lost_last = sorted(rules, key=lambda r: bucket_owners.status_of(r.bucket, r.owner).is_lost)
+    return sender.sender_to(region, lost_last)
+
+
+def destination_of(region: ReplicationRegion) -> event_transport.Destination:
+    """Return the addresses and the key for a region of rs3gw nodes."""
+    return event_transport.Destination(
+        name=region.name,
+        addresses=tuple(elected_order(region.endpoints, identity.load().node_id)),
+        scope=f"pair:{settings.RS3GW_REGION}",
+        secret=pairing_keys.signing_secret(region.name),
+    )
+
+
+def connect_to(destination: event_transport.Destination) -> Sender:
+    return RegionSender(event_transport.reachable_client(destination), destination)
+
+
+def _region_selector(
+    ranked: Sequence[Rule], region: str = "", shared: Collection[Share] = ()
+) -> Select:
+    """Return a function that selects events by rules in `by_rank` order, and by shared settings."""
+    by_bucket: dict[str, list[Rule]] = {}
+    for rule in ranked:
+        by_bucket.setdefault(rule.bucket, []).append(rule)
+
+    def select(entry: LogEntry) -> Parcel | None:
+        rules = by_bucket.get(entry.event.bucket)
+        if not rules:
+            return Parcel(entry) if pairing_keys.goes_to(entry.event, region, shared) else None
+        rules = bucket_owners.rules_for(entry.event, rules)
+        rule = choose(rules, entry.event, own_region=settings.RS3GW_REGION)
+        if rule is not None:
+            return None if rule.is_paused else Parcel(entry, rule)
+        rule = choose_leaving(rules, entry.event, own_region=settings.RS3GW_REGION)
+        return None if rule is None or rule.is_paused else Parcel(entry, rule, is_leaving=True)
+
+    return select

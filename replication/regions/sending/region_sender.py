@@ -1,0 +1,157 @@
+"""Sends events to another region of rs3gw nodes, changed as its rules say."""
+
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
+
+from django.conf import settings
+
+from cluster import transport as cluster_transport
+from replication.core.events import ReplicationEvent
+from replication.core.failure_causes import Cause, reason_text
+from replication.log import bucket_state, entries
+from replication.log.bucket_state import SHARD_MASK
+from replication.log.core.batch_results import DELIVERED_CODES
+from replication.log.core.envelope import ItemResult
+from replication.log.senders import Parcel
+from replication.log.sending import event_transport
+from replication.log.sending.event_transport import PeerSender, exchange
+from replication.log.status import member_progress
+from replication.regions.refusals import refused_buckets
+from replication.regions.secrets_between_regions import for_region
+from replication.regions.transforms import body_transforms, copy_policies
+from replication.regions.transforms.core import event_rewriting
+from rs3gw.common import database
+from rs3gw.common.errors import SealError
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage.errors import BodyMissing
+
+_VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
+_DATA_NOT_SENT = "it refuses the bucket, so this large object was not sent"
+_UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
+# The events to send for a parcel, or result code and reason if none is sent.
+Outgoing = list[ReplicationEvent] | tuple[str, str]
+Records = Mapping[str, Mapping[str, object]]
+logger = logging.getLogger(__name__)
+
+
+class RegionSender(PeerSender):
+    def __init__(
+        self, client: cluster_transport.PeerClient, destination: event_transport.Destination
+    ) -> None:
+        super().__init__(client)
+        self._secret = destination.secret
+        self._other_incarnations = cache(bucket_state.other_incarnations)
+
+    def prepare(self, parcels: Sequence[Parcel]) -> Callable[[], tuple[int, list[ItemResult]]]:
+        """Encode a batch, and return the function that sends it."""
+        originals = [parcel.entry.event for parcel in parcels]
+        buckets = self.records_of(originals)
+        former = {
+            one: seen for one in buckets if (seen := bucket_state.seen_of_earlier_buckets(one))
+        }
+        outgoing = [self._outgoing(parcel, former) for parcel in parcels]
+        events = [event for some in outgoing if isinstance(some, list) for event in some]
+        if not events:
+            return lambda: (0, _results(originals, outgoing, []))
+        coding = event_transport.coding_for([parcel.rule for parcel in parcels], self._secret)
+        # `settled` lets the region close its gaps: much of this log is not meant for it.
+        batch = event_transport.pack_batch(
+            self.client,
+            events,
+            coding=coding,
+            settled=member_progress.own_settled(),
+            records=self._renamed_buckets(buckets, parcels),
+        )
+
+        def deliver() -> tuple[int, list[ItemResult]]:
+            sent_bytes, answers = exchange(self.client, batch, coding)
+            return sent_bytes, _results(originals, outgoing, answers)
+
+        return deliver
+
+    def _renamed_buckets(self, buckets: Records, parcels: Sequence[Parcel]) -> Records:
+        """Return the buckets' records under their names and incarnations at the destination."""
+        rules = {parcel.entry.event.bucket_incarnation: parcel.rule for parcel in parcels}
+        records = {}
+        for incarnation, record in buckets.items():
+            if rule := rules[incarnation]:
+                passage = event_rewriting.route_of(rule, settings.RS3GW_REGION)
+                # So the receiver tells a bucket that was created again from another bucket.
+                same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
+                there = {"name": passage.other_bucket, "same_as": same_as}
+                records[passage.incarnation(incarnation)] = {**record, **there}
+            else:
+                records[incarnation] = dict(record)
+        return records
+
+    def _outgoing(self, parcel: Parcel, former: Mapping[str, VectorClock]) -> Outgoing:
+        rule, original = parcel.rule, parcel.entry.event
+        event = (
+            body_transforms.removal_of_copy(original, rule)
+            if rule and parcel.is_leaving
+            else original
+        )
+        if event is not None and rule:
+            event = copy_policies.for_copy(event, rule)
+        if event is None:
+            return "superseded", ""
+        is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
+        if is_large and rule and refused_buckets.of_rule(rule):
+            return "parked", reason_text(Cause.NOT_ALLOWED, _DATA_NOT_SENT)
+        tagged = body_transforms.tagged_object(event, rule) if rule else None
+        try:
+            if rule is None:
+                return [for_region(event, self._secret)]
+            return [
+                for_region(
+                    body_transforms.transformed(_with_earlier_context(former, one), rule),
+                    self._secret,
+                )
+                for one in filter(None, (tagged, event))
+            ]
+        except SealError as error:
+            return "retry", reason_text(Cause.SEALED, error.message)
+        except BodyMissing as error:
+            return "retry", reason_text(Cause.BODY_MISSING, error.message)
+        except Exception as error:
+            # A transform may be anybody's code. Its failure must not stop other objects.
+            logger.exception("event %s.%s cannot be sent", event.actor, event.seq)
+            return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
+
+
+def _results(
+    originals: Sequence[ReplicationEvent],
+    outgoing: Sequence[Outgoing],
+    answers: Sequence[ItemResult],
+) -> list[ItemResult]:
+    """Return each original's result: the first failure among its events, or the last answer."""
+    by_dot = {(answer.actor, answer.seq): (answer.code, answer.reason) for answer in answers}
+    results = []
+    for original, sent in zip(originals, outgoing, strict=True):
+        code, reason = sent if isinstance(sent, tuple) else _UNANSWERED
+        for event in sent if isinstance(sent, list) else ():
+            code, reason = by_dot.get((event.actor, event.seq), _UNANSWERED)
+            if code == "need_body" and not database.fetch_one(_VERSION, (event.actor, event.seq)):
+                # The version was deleted or replaced here before its bytes were sent.
+                code, reason = "superseded", ""
+            if code not in DELIVERED_CODES:
+                break
+        results.append(ItemResult(actor=original.actor, seq=original.seq, code=code, reason=reason))
+    return results
+
+
+def _with_earlier_context(
+    former: Mapping[str, VectorClock], event: ReplicationEvent
+) -> ReplicationEvent:
+    """Add to an event's context what earlier buckets of the same name held.
+
+    Their copies are still there, and the write would otherwise conflict with them.
+    """
+    seen = former.get(event.bucket_incarnation)
+    if seen is None or event.kind not in entries.OBJECT_KINDS:
+        return event
+    shard = event.actor & SHARD_MASK
+    same = {actor: seq for actor, seq in seen.items() if actor & SHARD_MASK == shard}
+    return replace(event, context=event.context.merge(same))

@@ -1,0 +1,92 @@
+"""Answers the reads of another region: only with what a `read_through` rule would send there.
+
+The answer comes from this region's own index and no further region is asked, so reads cannot loop.
+"""
+
+from collections.abc import Iterator
+
+from django.conf import settings
+
+from replication.core.events import ReplicationEvent
+from replication.core.rules import Rule, by_rank, choose
+from replication.log import bodies, entries
+from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
+from replication.regions import pairing_keys
+from replication.regions.region_endpoints import (
+    READ_ENTRY,
+    READ_PIECE,
+    EntryAnswer,
+    EntryRequest,
+    PieceRequest,
+)
+from replication.regions.secrets_between_regions import for_region
+from replication.regions.serving.region_requests import answering
+from replication.regions.transforms.core import event_rewriting
+from replication.repair import read_repair
+from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import Entry
+
+# Bodies are sent in pieces, so that a slow client does not occupy a thread of the cluster port.
+PIECE_BYTES = 4 * 2**20
+
+
+def is_being_copied(rule: Rule) -> bool:
+    """Return whether a job still has to send objects of a rule that the log no longer has."""
+    return CopyJob.objects.filter(
+        kind__in=(CopyKind.BACKFILL, CopyKind.RESYNC),
+        state__in=OPEN_STATES,
+        region=rule.region,
+        rule__in=("", rule.name),
+        bucket__in=("", rule.bucket),
+    ).exists()
+
+
+@answering(READ_ENTRY)
+def entry(region: str, question: EntryRequest) -> EntryAnswer | None:
+    offered = list(_offered(region, question, asks_members=True))
+    if not offered:
+        return None
+    rule, _, event = max(offered, key=lambda one: one[1].hlc)
+    event = for_region(event, pairing_keys.signing_secret(region))
+    bucket = selectors.find_bucket(rule.bucket)
+    if bucket is None:
+        return None
+    return {
+        "event": event.to_wire(),
+        "bucket": {"owner": bucket.owner, "region": bucket.region},
+        "is_being_copied": is_being_copied(rule),
+    }
+
+
+@answering(READ_PIECE)
+def piece(region: str, question: PieceRequest) -> bytes:
+    start, length = question["start"], question["length"]
+    if start < 0 or not 0 < length <= PIECE_BYTES:
+        raise ValueError("invalid range")
+    for _, version, _ in _offered(region, question, asks_members=False):
+        if (version.actor, version.seq) == question["dot"]:
+            key = bytes.fromhex(question["data_key"]) or None
+            return b"".join(bodies.open_body(version, start, length, key=key))
+    return b""
+
+
+def _offered(
+    region: str, question: EntryRequest, *, asks_members: bool
+) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
+    """Yield each object that a rule would copy to the requested key, with its rule and event."""
+    rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    name, local = question["bucket"], settings.RS3GW_REGION
+    rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
+    ranked = by_rank(row.to_rule() for row in rows.select_related("region"))
+    for rule in ranked:
+        key = event_rewriting.old_key(question["key"], rule)
+        bucket = selectors.find_bucket(rule.bucket)
+        if not rule.read_through or not key or bucket is None:
+            continue
+        read_repair.prepare_read(bucket, key, is_behind=asks_members)
+        version = selectors.find_entry(bucket, key, question["version_id"])
+        if version is None:
+            continue
+        event = entries.entry_event(version, bucket, origin_region=version.origin_region or local)
+        if choose(ranked, event, own_region=local) is rule:
+            yield rule, version, event_rewriting.reshape(event, rule, own_region=local)

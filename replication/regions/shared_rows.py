@@ -1,0 +1,103 @@
+"""Applies the regions and rules that paired regions share to this node's rows.
+
+The result depends only on the registers, not on the order in which they arrived.
+"""
+
+from collections.abc import Collection, Sequence
+
+from django.conf import settings
+
+from replication.log import registers
+from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
+from replication.regions import pairing_keys, region_rows
+from replication.regions.core import shares
+from replication.regions.core.shares import HOMED, SHARED_SCOPE, Decided, Offer, Share
+
+
+def home_of(region: ReplicationRegion) -> str:
+    """Return where an S3 endpoint was set up; "" for a region of nodes, which has one name."""
+    return (region.home or settings.RS3GW_REGION) if region.kind == RegionKind.S3 else ""
+
+
+def _offers(share: Share) -> list[Offer]:
+    """Return the regions or rules that other regions share with this one."""
+    partners = pairing_keys.partners(share)
+    homes = {f"{SHARED_SCOPE}:{home}": home for home in partners}
+    rows = Register.objects.filter(
+        scope__in=list(homes), name__startswith=f"{HOMED[share]}/", is_deleted=False
+    )
+    return [
+        Offer(
+            share=share,
+            name=row.name.partition("/")[2],
+            home=homes[row.scope],
+            value=value,
+            since_ms=max(partners[homes[row.scope]], int(value.get("created_ms", 0))),
+        )
+        for row in rows
+        if (value := row.value or {}) and not value.get("is_withdrawn")
+    ]
+
+
+def _decided_regions() -> list[Decided]:
+    """Return which of the regions that others share take effect here."""
+    own = Register.objects.filter(scope=shares.REGION_SCOPE, is_deleted=False)
+    names = set(own.values_list("name", flat=True))
+    return shares.decide_regions(_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names)
+
+
+def _decided_rules() -> list[Decided]:
+    """Return which of the rules that others share take effect here."""
+    offers = _offers(Share.RULES)
+    if not offers:
+        return []
+    rules = BucketReplicationConfig.objects.filter(home="").select_related("region")
+    usable = ReplicationRegion.objects.exclude(sealed_pairing_key="", sealed_credentials="")
+    return shares.decide_rules(
+        offers,
+        own=settings.RS3GW_REGION,
+        own_rules=[rule.to_rule() for rule in rules],
+        regions={region.name: home_of(region) for region in usable},
+    )
+
+
+def decided_of(home: str) -> Sequence[Decided]:
+    """Return a paired region's shared regions and rules, and whether each applies here."""
+    decided = [*_decided_regions(), *_decided_rules()]
+    return [each for each in decided if each.offer.home == home]
+
+
+def settle(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> None:
+    """Update the rows of regions and rules, given the names whose registers have changed."""
+    _settle_regions(regions)
+    _settle_rules(rules)
+
+
+def _settle_regions(changed: Collection[str]) -> None:
+    in_effect = _in_effect(_decided_regions())
+    homes = dict(ReplicationRegion.objects.values_list("name", "home"))
+    for name, offer in in_effect.items():
+        if name in changed or homes.get(name) != offer.home:
+            region_rows.write_region(name, offer.value, home=offer.home)
+    for name, home in homes.items():
+        is_gone = home or (name in changed and registers.read(shares.REGION_SCOPE, name) is None)
+        if is_gone and name not in in_effect:
+            region_rows.drop_region(name)
+
+
+def _settle_rules(changed: Collection[str]) -> None:
+    for name in changed:
+        if registers.read(shares.RULE_SCOPE, name) is None:
+            BucketReplicationConfig.objects.filter(name=name, home="").delete()
+    in_effect = _in_effect(_decided_rules())
+    homes = dict(BucketReplicationConfig.objects.values_list("name", "home"))
+    for name, offer in in_effect.items():
+        if name in changed or homes.get(name) != offer.home:
+            region_rows.write_rule(name, offer.value, home=offer.home, since_ms=offer.since_ms)
+    ended = [name for name, home in homes.items() if home and name not in in_effect]
+    BucketReplicationConfig.objects.filter(name__in=ended).delete()
+
+
+def _in_effect(decided: Collection[Decided]) -> dict[str, Offer]:
+    offers = (each.offer for each in decided if each.standing is shares.Standing.IN_EFFECT)
+    return {offer.name: offer for offer in offers}

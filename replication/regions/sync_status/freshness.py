@@ -1,0 +1,124 @@
+"""How far the copies in this region lag behind the regions that send them.
+
+Only the sender knows what waits, so it is asked, but only while somebody checks health here. The
+age of its last answer counts as lag: during a cut, nothing arrives and copies become stale.
+"""
+
+import contextlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import call_many
+from replication.log.sending import link_breakers
+from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
+from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
+from replication.regions.serving import region_requests
+from replication.regions.serving.read_answers import is_being_copied
+from replication.regions.sync_status import rule_states
+from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.errors import SealError
+
+ASK_EVERY_SECONDS = 2.0
+WAIT_SECONDS = 0.5
+# By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
+Report = Mapping[str, tuple[float | None, float]]
+_reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
+_asked_at_ms = shared_state.numbers()
+
+
+@dataclass(frozen=True, slots=True)
+class SourceLag:
+    """How far the copy of a bucket lags behind a region that sends it."""
+
+    region: str
+    lag_seconds: float | None
+    target_seconds: float
+
+    @property
+    def is_fresh(self) -> bool:
+        return self.lag_seconds is not None and self.lag_seconds <= self.target_seconds
+
+
+def of_buckets(names: Iterable[str]) -> dict[str, list[SourceLag]]:
+    """Return the sources of each bucket. A region that has not answered yet may be one."""
+    regions = list(
+        ReplicationRegion.objects.exclude(sealed_pairing_key="").values_list("name", flat=True)
+    )
+    _refresh(regions)
+    reports, now = _reports.copy(), clock.monotonic()
+    lags: dict[str, list[SourceLag]] = {name: [] for name in names}
+    for region in regions:
+        for name, sources in lags.items():
+            if region not in reports:
+                sources.append(SourceLag(region, None, settings.RS3GW_LAG_TARGET_SECONDS))
+            elif name in reports[region]:
+                complete_at, target = reports[region][name]
+                lag = None if complete_at is None else round(now - complete_at, 1)
+                sources.append(SourceLag(region, lag, target))
+    return lags
+
+
+def _refresh(regions: Iterable[str]) -> None:
+    now = clock.monotonic()
+    if now - _asked_at_ms[0] / 1000 < ASK_EVERY_SECONDS:
+        return
+    _asked_at_ms[0] = int(now * 1000)
+    calls = []
+    for name in regions:
+        # A pairing key that cannot be decrypted leaves the lag unknown; health is still answered.
+        with contextlib.suppress(SealError):
+            calls.append(region_requests.start(name, REGION_LAG, {}, partial(_store, now)))
+    for pending in calls:
+        pending.wait(seconds_max=now + WAIT_SECONDS - clock.monotonic())
+
+
+def _store(asked_at: float, region: str, lags: list[RuleLag]) -> None:
+    former, report = _reports.get(region, {}), {}
+    # Of several rules and nodes, the one that is furthest over its target comes last.
+    for name, lag, target in sorted(lags, key=lambda one: (one[1] is None, (one[1] or 0) - one[2])):
+        known_at = former.get(name, (None,))[0]
+        report[name] = (known_at if lag is None else asked_at - lag, float(target))
+    _reports.update({region: report})
+
+
+def _own_lags(region: str) -> list[RuleLag]:
+    """Return for each rule to a region how long its oldest change has waited on this node."""
+    rules = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    rules = rules.select_related("region")
+    if not rules:
+        return []
+    states = rule_states.states(rules)
+    lanes = Lane.objects.filter(destination_kind="region", destination=region)
+    lane_states = set(lanes.values_list("state", flat=True))
+    is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
+    return [
+        (
+            row.destination_bucket or row.bucket,
+            states[row.pk].lag_seconds if is_known and not is_being_copied(row.to_rule()) else None,
+            row.rpo_seconds or settings.RS3GW_LAG_TARGET_SECONDS,
+        )
+        for row in rules
+    ]
+
+
+@serve(NODE_LAG)
+def for_member(_: Caller, query: LagQuery) -> list[RuleLag]:
+    return _own_lags(query.get("region", ""))
+
+
+@region_requests.answering(REGION_LAG)
+def for_region(region: str, _: dict[str, Any]) -> list[RuleLag]:
+    lags, peers = _own_lags(region), cluster_selectors.registered_peers()
+    members = link_breakers.not_skipped(node for node in peers if node.is_routable)
+    answers = call_many(members, NODE_LAG, LagQuery(region=region)).answers
+    lags += [lag for answer in answers.values() for lag in answer]
+    if len(answers) < len(peers):
+        # A node that is down may have writes that it has not sent.
+        lags = [(name, None, target) for name, _lag, target in lags]
+    return lags

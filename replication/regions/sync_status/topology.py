@@ -1,0 +1,127 @@
+"""The rules and links of this region, and those that paired regions report."""
+
+import logging
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import NodeState
+from cluster.rpc import PeerGroup, call_many
+from replication.core.rules import Rule
+from replication.log.core.link_report_format import ReportedLink, links_from_json, of_region
+from replication.log.sending import event_transport
+from replication.log.status import link_reports
+from replication.models import (
+    BucketReplicationConfig,
+    DestinationKind,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleList
+from replication.regions.sending import region_routes
+from replication.regions.serving import allowed_buckets
+from replication.regions.sync_status.core import rule_loops
+from replication.regions.sync_status.core.rule_loops import Edge, Place, shared_with
+from replication.regions.transforms.core.event_rewriting import body_steps
+
+logger = logging.getLogger(__name__)
+# How long one node of a region may be silent before the next one is asked.
+NODE_SECONDS = 2.0
+EDGES_MAX = 10_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Topology:
+    """Which bucket is copied where; `silent` are paired regions that did not report."""
+
+    edges: tuple[Edge, ...]
+    warnings: tuple[str, ...]
+    silent: tuple[str, ...]
+
+
+def edge_of(rule: Rule) -> Edge:
+    """Return a rule of this region as other regions may know it."""
+    return Edge(
+        source=Place(settings.RS3GW_REGION, rule.bucket),
+        target=Place(rule.region, rule.target_bucket),
+        forwards=rule.forwards,
+        changes_bodies=bool(body_steps(rule)),
+    )
+
+
+def own_edges() -> list[Edge]:
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
+    return [edge_of(row.to_rule()) for row in rules]
+
+
+def _paired_regions() -> list[event_transport.Destination]:
+    paired = ReplicationRegion.objects.filter(is_enabled=True, kind=RegionKind.RS3GW)
+    return [region_routes.destination_of(row) for row in paired.exclude(sealed_pairing_key="")]
+
+
+def _group(region: event_transport.Destination) -> PeerGroup:
+    return event_transport.peer_group(region, node_timeout_seconds=NODE_SECONDS)
+
+
+def _parse_rules(answer: RuleList) -> list[Edge]:
+    return [Edge.from_json(rule) for rule in answer["rules"][:EDGES_MAX]]
+
+
+def _rules_of(regions: Sequence[event_transport.Destination]) -> dict[str, list[Edge] | None]:
+    """Ask paired regions at once for their rules; None for one that does not answer."""
+    answers = call_many(map(_group, regions), RULES.parsed_by(_parse_rules), None).answers
+    silent: dict[str, list[Edge] | None] = dict.fromkeys(region.name for region in regions)
+    # A region may name only its own rules.
+    return silent | {
+        name: [edge for edge in edges if edge.source.region == name]
+        for name, edges in answers.items()
+    }
+
+
+def ask_rules(region: event_transport.Destination) -> list[Edge] | None:
+    """Return the rules of a paired region, None when it does not answer."""
+    return _rules_of([region])[region.name]
+
+
+def overview() -> Topology:
+    reported = _rules_of(_paired_regions())
+    edges = own_edges() + [edge for rules in reported.values() for edge in rules or []]
+    return Topology(
+        edges=tuple(edges),
+        warnings=tuple(rule_loops.warnings(edges)),
+        silent=tuple(name for name, rules in reported.items() if rules is None),
+    )
+
+
+def links_answer(asking: str) -> LinkList:
+    """Return what a paired region may know: links to regions that it has buckets in common with."""
+    edges = shared_with(asking, own_edges())
+    visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
+    members = [
+        report.links for report in link_reports.recent() if report.kind == DestinationKind.MEMBER
+    ]
+    nodes = cluster_selectors.members()
+    up = sum(node.state != NodeState.FAILED for node in nodes)
+    links = of_region([link_reports.own_links(), *members], visible)
+    return {
+        "links": [report.to_json() for report in links],
+        "nodes": (up, len(nodes)),
+        "read_through": allowed_buckets.made_to(asking),
+    }
+
+
+def ask_links() -> None:
+    """Ask every paired region for its links, and store the answers."""
+    replies = call_many(map(_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
+    for name, error in replies.errors.items():
+        logger.info("%s does not report its links: %s", name, error)
+    for name, (links, nodes, offered) in replies.answers.items():
+        link_reports.save(DestinationKind.REGION, name, links, nodes)
+        allowed_buckets.save(name, offered)
+
+
+def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:
+    up, nodes = (min(10_000, max(0, count)) for count in answer["nodes"])
+    return links_from_json(answer["links"]), (up, nodes), answer.get("read_through", [])[:EDGES_MAX]

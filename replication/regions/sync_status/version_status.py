@@ -1,0 +1,310 @@
+"""Tells whether a version has arrived in other regions: `x-amz-replication-status`.
+
+Each node reports the progress of its lanes by gossip. The others store it per disk, because that
+node may be gone later. Every read of an object asks, so answers use data up to a second old.
+"""
+
+import logging
+import math
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from django.conf import settings
+from django.db.models import Exists, OuterRef, Q
+
+from cluster import selectors as cluster_selectors
+from replication.core.events import EventKind
+from replication.core.failure_causes import OF_ONE_BUCKET, Cause
+from replication.core.rules import Rule, by_rank
+from replication.log.core.applied_by_all import ranges_of
+from replication.log.entries import facts_of_entry
+from replication.log.sending import drain, link_breakers
+from replication.log.status.member_progress import SHARD_MASK
+from replication.models import (
+    OPEN_STATES,
+    AppliedActor,
+    BucketReplicationConfig,
+    CopyJob,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    MemberFrontier,
+    RefusedBucket,
+    ToldArrival,
+)
+from replication.regions.copying import coverage
+from replication.regions.refusals import refusal_registers
+from replication.regions.refusals.core import NO_LONGER_REFUSED
+from replication.regions.sync_status.core.status_from_lanes import (
+    ArrivalStatus,
+    Progress,
+    overall,
+    regions_reached,
+    report_from_json,
+    report_to_json,
+)
+from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
+from rs3gw.common.cache import Expiring
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core.objects import Entry
+
+logger = logging.getLogger(__name__)
+FRESH_SECONDS = 1.0
+OWN_FRESH_SECONDS = 0.5
+STORE_INTERVAL_SECONDS = 5.0
+# A report lists this many retried or failed changes; all later changes count as pending.
+UNDELIVERED_MAX = 1000
+_VERSION_KINDS = (EventKind.PUT_OBJECT, EventKind.PUT_DELETE_MARKER)
+# Lanes that need a new copy are left out: the log no longer has all their changes.
+_LANES = (
+    "SELECT l.destination, c.actor, c.seq, (SELECT e.seq FROM replication_replicationeventrecord e "
+    "WHERE e.shard = l.shard AND e.position > l.cursor AND e.actor = c.actor "
+    "ORDER BY e.position LIMIT 1) "
+    "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
+    "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
+)
+_rule_times = prepared(
+    BucketReplicationConfig.objects.filter(is_enabled=True).values_list(
+        "region__name", "selects_since_ms"
+    )
+)
+Report = Mapping[str, Mapping[int, Progress]]
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """The replication status of a version: overall, and for each region."""
+
+    status: ArrivalStatus
+    regions: Mapping[str, ArrivalStatus] = field(default_factory=dict)
+
+
+def is_replica(entry: Entry) -> bool:
+    """Return whether another region wrote a version."""
+    return entry.actor in _remote_writers.get() or entry.is_stand_in
+
+
+def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
+    """Return the replication status of a version; None if no rule copies it."""
+    if is_replica(entry):
+        return Arrival(ArrivalStatus.REPLICA)
+    rules = _rules.get().get(bucket_name)
+    if not rules:
+        return None
+    regions: dict[str, ArrivalStatus] = {}
+    for rule in rules:
+        if rule.region not in regions and _sends(rule, entry):
+            regions[rule.region] = _status(rule, entry)
+    status = overall(regions.values())
+    return None if status is None else Arrival(status, regions)
+
+
+def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
+    for since, until, status in _refusals.get().get((rule.region, rule.bucket), ()):
+        if since <= hlc.physical_ms(entry.hlc) / 1000 <= until:
+            return status
+    sent = _progress(rule.region, entry.actor)
+    status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+    # A region may answer a lane that it has a version which is only in a former destination.
+    is_older = hlc.physical_ms(entry.hlc) < rule.places_since_ms
+    if status is ArrivalStatus.COMPLETED and is_older and rule.name in _not_copied.get():
+        return ArrivalStatus.PENDING
+    return status
+
+
+def _read_not_copied() -> frozenset[str]:
+    return coverage.may_be_misplaced([rule for rules in _rules.get().values() for rule in rules])
+
+
+def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]]:
+    """Return by region and bucket the times of writing for which a refusal decides the status."""
+    spans: dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]] = {}
+    for row in RefusedBucket.objects.all():
+        spans[row.region, row.bucket] = [(row.since.timestamp(), math.inf, ArrivalStatus.FAILED)]
+    # Refused changes may have left the log, so only the end of the job says that they arrived.
+    jobs = CopyJob.objects.filter(state__in=OPEN_STATES, reason__endswith=NO_LONGER_REFUSED)
+    for region, bucket, started_at in jobs.values_list("region", "bucket", "started_at"):
+        span = (0.0, started_at.timestamp(), ArrivalStatus.PENDING)
+        spans.setdefault((region, bucket), []).append(span)
+    return spans
+
+
+def _sends(rule: Rule, entry: Entry) -> bool:
+    """Return whether a rule sends a version: the log held it for the rule, and it matches."""
+    written_at_ms = hlc.physical_ms(entry.hlc)
+    is_seen = rule.reads_back_to(written_at_ms, settings.RS3GW_EVENT_RETENTION_SECONDS)
+    return is_seen and rule.filter.accepts(facts_of_entry(entry))
+
+
+def _progress(region: str, actor: int) -> Progress:
+    own = _own.get().get(region, {})
+    return own.get(actor) or _reports.find(region, actor) or Progress()
+
+
+def _read_rules() -> dict[str, list[Rule]]:
+    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
+    by_bucket: dict[str, list[Rule]] = {}
+    for rule in by_rank(row.to_rule() for row in rows):
+        by_bucket.setdefault(rule.bucket, []).append(rule)
+    return by_bucket
+
+
+def _read_remote_writers() -> frozenset[int]:
+    """Return the writers of other regions, including those that only other members know."""
+    actors = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
+        actors |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
+    return frozenset(actors)
+
+
+def read_own() -> dict[str, dict[int, Progress]]:
+    """Return how far this node's own changes were sent, by region and writer."""
+    # Read in this order, or a change could be reported as delivered too early.
+    rules_at = _rule_change_times_ms()
+    lanes = database.fetch_all(_LANES, ())
+    if not lanes:
+        return {}
+    undelivered, end = _undelivered()
+    report: dict[str, dict[int, Progress]] = {}
+    for region, actor, last_seq, next_seq in lanes:
+        through = last_seq if next_seq is None else next_seq - 1
+        waiting, failed = (
+            tuple(ranges_of(undelivered.get((region, actor, is_failed), ())))
+            for is_failed in (False, True)
+        )
+        report.setdefault(region, {})[actor] = Progress(
+            through if end is None else min(through, end), waiting, failed, rules_at.get(region, 0)
+        )
+    return report
+
+
+def _rule_change_times_ms() -> dict[str, int]:
+    newest: dict[str, int] = {}
+    for region, since_ms in _rule_times():
+        newest[region] = max(since_ms, newest.get(region, 0))
+    return newest
+
+
+def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
+    """Return retried and failed changes to regions, and the number at which the list is cut."""
+    given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NOT_MEANT)
+    open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
+    deliveries = (
+        Delivery.objects.filter(open_states | given_up)
+        .filter(lane__destination_kind=DestinationKind.REGION)
+        .exclude(_needs_no_listing())
+        .order_by("event__seq")
+        .values_list("lane__destination", "event__actor", "event__seq", "state")
+    )
+    listed = list(deliveries[: UNDELIVERED_MAX + 1])
+    numbers: dict[tuple[str, int, bool], list[int]] = {}
+    for region, actor, seq, state in listed[:UNDELIVERED_MAX]:
+        numbers.setdefault((region, actor, state != DeliveryState.RETRY), []).append(seq)
+    return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
+
+
+def _needs_no_listing() -> Q:
+    """Return which refused changes a report leaves out, so that they do not crowd out others."""
+    is_no_version = Q(cause__in=OF_ONE_BUCKET) & ~Q(event__kind__in=_VERSION_KINDS)
+    if refusal_registers.older_nodes():
+        return is_no_version
+    # Every node knows that these have failed.
+    of_refused_bucket = RefusedBucket.objects.filter(
+        region=OuterRef("lane__destination"),
+        bucket=OuterRef("event__bucket"),
+        since__lte=OuterRef("event__created_at"),
+    )
+    return is_no_version | Q(Exists(of_refused_bucket), cause=Cause.NOT_ALLOWED)
+
+
+_refusals = Expiring(_read_refusals, FRESH_SECONDS)
+_not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
+_rules = Expiring(_read_rules, FRESH_SECONDS)
+_remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
+_own = Expiring(read_own, OWN_FRESH_SECONDS)
+
+
+class _Reports:
+    """Each disk's progress report: the newest in memory, a slightly older one in its row."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._by_disk: dict[int, Report] | None = None
+        self._stored: dict[int, tuple[float, Report]] = {}
+        self._version = 0
+
+    def find(self, region: str, actor: int) -> Progress | None:
+        """Return how far a writer's changes were sent to a region, None if unknown."""
+        return self.of_disk(actor & ~SHARD_MASK).get(region, {}).get(actor)
+
+    def of_disk(self, disk: int) -> Report:
+        return self._all().get(disk, {})
+
+    def note(self, disk: int, report: Report) -> None:
+        reports = self._all()
+        if reports.get(disk) != report:
+            _newest.update({disk: report})
+            shared_state.renew(_newest_version)
+        with self._lock:
+            stored_at, stored = self._stored.get(disk, (float("-inf"), reports.get(disk, {})))
+            now = clock.monotonic()
+            if stored == report or now - stored_at < STORE_INTERVAL_SECONDS:
+                return
+            self._stored[disk] = (now, report)
+        ToldArrival.objects.update_or_create(
+            disk=disk, defaults={"regions": report_to_json(report), "told_at": clock.utcnow()}
+        )
+
+    def _all(self) -> Mapping[int, Report]:
+        by_disk, version = self._by_disk, _newest_version[0]
+        if by_disk is None or version != self._version:
+            if by_disk is None:
+                by_disk = {
+                    row.disk: report_from_json(row.regions) for row in ToldArrival.objects.all()
+                }
+            with self._lock:
+                by_disk = self._by_disk = {**by_disk, **_newest.copy()}
+                self._version = version
+        return by_disk
+
+    def clear(self) -> None:
+        with self._lock:
+            self._by_disk, self._stored = None, {}
+
+
+# Gossip reaches one web process, and clients ask any.
+_newest: dict[int, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
+_newest_version = shared_state.numbers()
+_reports = process_state.resettable(_Reports())
+
+
+def for_gossip() -> dict[str, object]:
+    """Return the progress of this node's lanes to other regions."""
+    return dict(report_to_json(read_own()))
+
+
+def store_own_progress() -> None:
+    """Store this node's progress before it takes a new writer id."""
+    _reports.note(identity.load().actor, read_own())
+
+
+def save_from_gossip(node_id: str, section: object) -> None:
+    """Store a member's progress report, ignoring writers that are not its own."""
+    node = cluster_selectors.member(node_id)
+    if node is None or not node.actor:
+        return
+    try:
+        received = report_from_json(section)
+    except (ValueError, TypeError, AttributeError) as error:
+        logger.warning("%s sent an unreadable report of its lanes to regions: %s", node_id, error)
+        return
+    report = {
+        region: {a: progress for a, progress in writers.items() if a & ~SHARD_MASK == node.actor}
+        for region, writers in received.items()
+    }
+    reached = regions_reached(_reports.of_disk(node.actor), report)
+    _reports.note(node.actor, report)
+    for region in reached:
+        # A member has reached the region, so probe it now instead of after the backoff.
+        link_breakers.on_region_message(region)

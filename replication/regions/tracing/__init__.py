@@ -1,0 +1,1 @@
+"""Traces one key: where it is, and why a copy is missing."""

@@ -1,0 +1,123 @@
+"""The trace page: where a key is, why a copy is missing, and buttons to repair that."""
+
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.contrib import messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.utils.http import urlencode
+from django.views.decorators.http import require_POST
+
+from replication.log.sending import operator_actions
+from replication.log.status import failures, selectors
+from replication.models import DestinationKind
+from replication.regions.copying import single_object
+from replication.regions.tracing.core.timeline import steps
+from replication.regions.tracing.core.trace_summary import newest_of, summarise
+from replication.regions.tracing.key_trace import TraceQuery, trace
+from rs3gw.common import identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.pages import page, respond
+from rs3gw.storage.selectors import get_bucket, list_buckets
+
+BUCKETS_MAX = 500
+VERSIONS_MAX = 20
+
+
+class TraceForm(forms.Form):
+    bucket = forms.CharField(max_length=63)
+    key = forms.CharField(max_length=1024, strip=False)
+    version_id = forms.CharField(max_length=64, required=False)
+
+
+class ActForm(TraceForm):
+    """An action on a key; one of these fields is set."""
+
+    copy = forms.CharField(max_length=63, required=False)
+    hurry = forms.CharField(max_length=63, required=False)
+    retry = forms.IntegerField(min_value=1, max_value=2**62, required=False)
+
+
+@page("trace/", "trace")
+def trace_page(request: HttpRequest) -> HttpResponse:
+    """Ask every node and region for a key, and say what is missing where."""
+    context: dict[str, Any] = {
+        "title": "Trace an object",
+        "asked": request.GET,
+        "buckets": [bucket.name for bucket in list_buckets()[:BUCKETS_MAX]],
+        "own_region": settings.RS3GW_REGION,
+    }
+    if "key" in request.GET:
+        form = TraceForm(request.GET)
+        if form.is_valid():
+            context |= _trace_context(form.cleaned_data)
+        else:
+            context["problem"] = "Give a bucket, and a key of 1 to 1024 bytes in it."
+    # Refresh only while a change is in transit: each trace asks all nodes and regions.
+    is_live = "live" in request.GET or ("summary" in context and context["summary"].is_moving)
+    return respond(request, "replication/trace.html", context, live=["trace"] if is_live else [])
+
+
+def _trace_context(data: dict[str, str]) -> dict[str, Any]:
+    question = TraceQuery(
+        bucket=data["bucket"], key=data["key"], version_id=data["version_id"] or None
+    )
+    try:
+        report = trace(question)
+    except Rs3gwError as error:
+        return {"problem": error.message}
+    rules = [rule for rule in report["rules"] if rule["bucket"] == question.bucket]
+    newest, summary = newest_of(report), summarise(report)
+    rule_ids = selectors.rule_ids(question.bucket)
+    regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in summary.regions]
+    return {
+        "subtitle": question.key,
+        "query": urlencode({name: value for name, value in data.items() if value}),
+        "report": report,
+        "summary": summary,
+        "regions": regions,
+        "about": next((region for region in regions if region["place"] == summary.about), None),
+        "newest": newest,
+        "steps": steps(report["events"], rules, newest.dot if newest else (0, 0)),
+        "versions": report["versions"][:VERSIONS_MAX],
+        "own_node": identity.load().node_id,
+    }
+
+
+@page("trace/act/", "trace-act")
+@require_POST
+def act(request: HttpRequest) -> HttpResponse:
+    """Copy the object to a region once more, or try again what is stuck."""
+    form = ActForm(request.POST)
+    if not form.is_valid():
+        messages.error(request, "Enter a bucket and a key.")
+        return redirect(trace_url("", ""))
+    data = form.cleaned_data
+    right = "change_copyjob" if data["copy"] else "change_delivery"
+    if not request.user.has_perm(f"replication.{right}"):
+        raise PermissionDenied
+    try:
+        _act(request, data)
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+    return redirect(trace_url(data["bucket"], data["key"], data["version_id"]))
+
+
+def _act(request: HttpRequest, data: dict[str, Any]) -> None:
+    if region := data["copy"]:
+        bucket, author = get_bucket(data["bucket"]), request.user.get_username()
+        single_object.copy_once(bucket=bucket, key=data["key"], region=region, author=author)
+        messages.success(request, f"The object is being copied to {region}.")
+    elif region := data["hurry"]:
+        operator_actions.retry_failures(
+            cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING
+        )
+        messages.success(request, f"Retrying the link to {region} now.")
+    elif operator_actions.retry_parked(failures.parked_deliveries(limit=1, pk=data["retry"] or 0)):
+        messages.success(request, "The change is being sent again.")
+    else:
+        messages.warning(request, "The change was given up.")

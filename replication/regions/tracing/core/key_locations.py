@@ -1,0 +1,253 @@
+"""Combines the answers of nodes and regions about where a key is."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from enum import StrEnum
+from typing import Any
+
+from replication.core.failure_causes import explain
+from rs3gw.common.hlc import physical_ms
+from rs3gw.common.units import format_duration
+
+
+class ServedKind(StrEnum):
+    OBJECT = "object"
+    DELETE_MARKER = "delete_marker"
+    DELETED = "deleted"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Served:
+    """The version of a key that a node or region serves, or the delete that it has seen.
+
+    `etag` has no quotes, and differs between regions if a rule transforms the object.
+    """
+
+    actor: int
+    seq: int
+    hlc: int
+    version_id: str
+    kind: ServedKind
+    etag: str = ""
+    size_bytes: int = 0
+
+    @property
+    def dot(self) -> tuple[int, int]:
+        return self.actor, self.seq
+
+    @property
+    def written_at(self) -> datetime:
+        """Return when it was written, by the writer's clock."""
+        return datetime.fromtimestamp(physical_ms(self.hlc) / 1000, UTC)
+
+    def order_key(self) -> tuple[int, int, int]:
+        """Return the total order of versions."""
+        return self.hlc, self.actor, self.seq
+
+    def to_json(self) -> dict[str, Any]:
+        return asdict(self) | {"kind": self.kind.value}
+
+    @classmethod
+    def from_json(cls, value: Mapping[str, Any]) -> "Served":
+        """Parse a version; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
+        return cls(
+            actor=int(value["actor"]),
+            seq=int(value["seq"]),
+            hlc=int(value["hlc"]),
+            version_id=str(value["version_id"]),
+            kind=ServedKind(value["kind"]),
+            etag=str(value["etag"]),
+            size_bytes=int(value["size_bytes"]),
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """What a node or region answers about the key.
+
+    Attributes:
+        problem: Why there is no answer; "" if there is one.
+        can_answer: False for an S3 endpoint.
+    """
+
+    name: str
+    served: Served | None = None
+    problem: str = ""
+    can_answer: bool = True
+
+
+class LegState(StrEnum):
+    """The delivery state of a change for one destination."""
+
+    DELIVERED = "delivered"
+    WAITING = "waiting"
+    RETRY = "retry"
+    PARKED = "parked"
+    SKIPPED = "skipped"
+    NOT_MEANT = "not_meant"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Leg:
+    """The delivery of a change to one destination.
+
+    Attributes:
+        attempts: Failed attempts.
+        reason: Why it has not arrived.
+        cause: One of `replication.core.failure_causes.Cause`; "" if nothing failed.
+        next_attempt_ms: In ms since 1970; 0 for now or never.
+        since_ms: When it first failed; 0 if it has not.
+        delivery: The id of its row on the sending node, to retry or skip it; 0 for none.
+    """
+
+    state: LegState
+    attempts: int = 0
+    reason: str = ""
+    cause: str = ""
+    next_attempt_ms: int = 0
+    since_ms: int = 0
+    delivery: int = 0
+
+    @property
+    def next_attempt_at(self) -> datetime | None:
+        return _moment(self.next_attempt_ms)
+
+    @property
+    def failed_at(self) -> datetime | None:
+        return _moment(self.since_ms)
+
+    @property
+    def explanation(self) -> str:
+        """Return why the change has not arrived yet."""
+        return explain(self.cause, self.reason).strip().rstrip(".")
+
+    def to_json(self) -> dict[str, Any]:
+        return {
+            "state": self.state.value,
+            "attempts": self.attempts,
+            "reason": self.reason,
+            "cause": self.cause,
+            "next_attempt_at": self.next_attempt_at.isoformat() if self.next_attempt_at else None,
+            "failed_at": self.failed_at.isoformat() if self.failed_at else None,
+            "delivery": self.delivery or None,
+        }
+
+    @classmethod
+    def from_json(cls, value: Mapping[str, Any]) -> "Leg":
+        """Parse `to_json` of any release; raises `ValueError`, `TypeError` or `KeyError`."""
+        return cls(
+            state=LegState(value["state"]),
+            attempts=int(value["attempts"]),
+            reason=str(value["reason"]),
+            cause=str(value.get("cause", "")),
+            next_attempt_ms=_since_1970_ms(value["next_attempt_at"]),
+            since_ms=_since_1970_ms(value.get("failed_at")),
+            delivery=int(value.get("delivery") or 0),
+        )
+
+
+def _moment(since_1970_ms: int) -> datetime | None:
+    return datetime.fromtimestamp(since_1970_ms / 1000, UTC) if since_1970_ms else None
+
+
+def _since_1970_ms(text: str | None) -> int:
+    return int(datetime.fromisoformat(text).timestamp() * 1000) if text else 0
+
+
+def newest(answers: Iterable[Answer]) -> Served | None:
+    """Return the newest version that any of these places serves."""
+    versions = [answer.served for answer in answers if answer.served is not None]
+    return max(versions, key=Served.order_key, default=None)
+
+
+def verdict(
+    members: Sequence[Answer],
+    regions: Sequence[Answer],
+    *,
+    known: Sequence[Served],
+    legs: Mapping[str, Leg],
+    now_ms: int,
+) -> str:
+    """Return in one or a few plain sentences where a key is, and what is missing where.
+
+    Args:
+        regions: The answers of the remote regions that the key goes to.
+        known: The versions that this region still holds, the newest first.
+        legs: How far the newest version is on its way, by region.
+    """
+    latest = newest(members)
+    sentences = [_of_members(members, latest)]
+    sentences += [
+        _of_region(answer, latest, known, legs.get(answer.name), now_ms) for answer in regions
+    ]
+    if latest is not None and not regions:
+        sentences.append("No rule sends it to another region.")
+    return " ".join(sentences)
+
+
+def _of_members(members: Sequence[Answer], latest: Served | None) -> str:
+    silent = [answer.name for answer in members if answer.problem]
+    rest = f" {', '.join(silent)} {_verb(silent, 'does', 'do')} not answer." if silent else ""
+    if latest is None:
+        return f"No node of this region has it.{rest}"
+    having = [a for a in members if a.served is not None and a.served.dot == latest.dot]
+    is_there = latest.kind is ServedKind.OBJECT
+    count = f"{len(having)} of {len(members)} {_verb(members, 'node', 'nodes')}"
+    behind = [a.name for a in members if a not in having and not a.problem]
+    if behind:
+        rest = f" {', '.join(behind)} {_verb(behind, 'has', 'have')} not received it yet.{rest}"
+    return f"{'On' if is_there else 'Deleted on'} {count}.{rest}"
+
+
+def _verb(things: Sequence[object], one: str, many: str) -> str:
+    return one if len(things) == 1 else many
+
+
+def _of_region(
+    answer: Answer, latest: Served | None, known: Sequence[Served], leg: Leg | None, now_ms: int
+) -> str:
+    served = answer.served
+    if served is not None and (latest is None or served.dot == latest.dot):
+        is_there = served.kind is ServedKind.OBJECT
+        return f"{answer.name} has it." if is_there else f"It is deleted in {answer.name} too."
+    if latest is None:
+        return f"{answer.name} {_silence(answer) if answer.problem else 'does not have it'}."
+    if answer.problem:
+        state = _silence(answer)
+        if leg is not None and leg.state is LegState.DELIVERED:
+            return f"{answer.name} {state}; the newest version was delivered there."
+    elif served is None:
+        state = "does not have it"
+    elif served.order_key() > latest.order_key():
+        if served.kind is not ServedKind.OBJECT:
+            return f"It has since been deleted in {answer.name}."
+        return f"{answer.name} has a newer version, which was written elsewhere."
+    else:
+        before = [other.dot for other in known if other.order_key() < latest.order_key()][:1]
+        state = f"has {'the version before this one' if served.dot in before else 'an older one'}"
+    return f"{answer.name} {state}; {_why(leg, latest, now_ms)}."
+
+
+def _silence(answer: Answer) -> str:
+    return "does not answer" if answer.can_answer else "cannot be asked"
+
+
+def _why(leg: Leg | None, latest: Served, now_ms: int) -> str:
+    if leg is None or leg.state is LegState.NOT_MEANT:
+        return "no rule sends the newest version there"
+    if leg.state is LegState.DELIVERED:
+        return (
+            "the newest version arrived there, but has not reached every node yet or was deleted "
+            "since"
+        )
+    reason = leg.explanation
+    if leg.state is LegState.PARKED:
+        return f"the newest version needs an operator: {reason}"
+    if leg.state is LegState.SKIPPED:
+        return f"the newest version was given up: {reason}"
+    age = format_duration(max(0, now_ms - physical_ms(latest.hlc)) / 1000)
+    if leg.next_attempt_ms > now_ms:
+        backoff = f"the link is not retried until {leg.next_attempt_at:%H:%M:%S} UTC"
+        reason = f"{backoff} ({reason})" if reason else backoff
+    return f"the newest version has waited for {age}{': ' if reason else ''}{reason}"

@@ -1,0 +1,261 @@
+"""Summarises a report of `regions.tracing`: a headline, each place's state, each rule's reason."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from replication.core.events import ReplicationEvent
+from replication.core.rules import Rule, by_rank, mismatch
+from replication.regions.tracing.core.key_locations import Leg, LegState, Served, ServedKind
+
+Json = Mapping[str, Any]
+SILENT = "it does not answer"
+MOVING = frozenset({LegState.WAITING, LegState.RETRY})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Explained:
+    """What one rule does with a change.
+
+    `is_chosen` if it sends the change. `reason` is why it does not, or a caveat if it does.
+    """
+
+    rule: str
+    region: str
+    is_chosen: bool
+    reason: str = ""
+    bucket: str = ""
+
+
+def explain(
+    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, retention_seconds: float
+) -> list[Explained]:
+    """Return what each rule, of any bucket, does with a change, in the order of `by_rank`.
+
+    `retention_seconds` is how long the log keeps delivered changes.
+    """
+    chosen: dict[str, str] = {}
+    explained = []
+    for rule in by_rank(rules):
+        reason = mismatch(rule, event, own_region=own_region)
+        if not reason and not rule.reads_back_to(event.created_at_ms, retention_seconds):
+            reason = (
+                "it was written long before the rule, which only sends changes that are still in "
+                "the log"
+            )
+        if not reason and rule.region in chosen:
+            reason = f"the rule {chosen[rule.region]} takes precedence"
+        is_chosen = not reason
+        if is_chosen:
+            chosen[rule.region] = rule.name
+            reason = "it is paused, so its changes wait" if rule.is_paused else ""
+        explained.append(
+            Explained(
+                rule=rule.name,
+                region=rule.region,
+                is_chosen=is_chosen,
+                reason=reason,
+                bucket=rule.bucket,
+            )
+        )
+    return explained
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Place:
+    """A node or a region, and what it has of the key.
+
+    Attributes:
+        tone: `ok`, `warn`, `bad`, `info` or `off`.
+        served: What readers get there; None for nothing, or if it does not answer.
+        why: Why that is not the newest version, as a clause.
+        leg: The delivery of the newest version to this place.
+    """
+
+    name: str
+    state: str
+    tone: str
+    served: Served | None = None
+    why: str = ""
+    rule: str = ""
+    leg: Leg | None = None
+    has_newest: bool = False
+
+    @property
+    def is_moving(self) -> bool:
+        """Return whether the newest version is on its way there, by itself."""
+        return self.leg is not None and self.leg.state in MOVING and not self.has_newest
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Summary:
+    """The summary of a trace, for display.
+
+    Attributes:
+        headline: Where the key is missing and why; where it is if nothing is wrong.
+        about: The region that the headline is about, if any.
+        regions: The remote regions that rules of the bucket name.
+        is_moving: Whether a change is in transit.
+    """
+
+    headline: str
+    tone: str
+    about: Place | None
+    nodes: tuple[Place, ...]
+    regions: tuple[Place, ...]
+    is_moving: bool
+
+
+def legs_of(newest: Served | None, events: Iterable[Json]) -> dict[str, Leg]:
+    """Return how far the newest version is on its way to each region, as its sender says."""
+    legs: dict[str, Leg] = {}
+    for event in events:
+        if newest is None or (event.get("actor"), event.get("seq")) != newest.dot:
+            continue
+        for destination in event["destinations"]:
+            name = str(destination["destination"])
+            is_first = name not in legs or legs[name].state is LegState.NOT_MEANT
+            if destination["kind"] == "region" and is_first:
+                legs[name] = Leg.from_json(destination)
+    return legs
+
+
+def newest_of(report: Json) -> Served | None:
+    """Return the newest version that a node of this region serves."""
+    members = [_served(place) for place in report["members"]]
+    return max((s for s in members if s is not None), key=Served.order_key, default=None)
+
+
+def summarise(report: Json) -> Summary:
+    """Summarise the result of `replication.regions.tracing.key_trace.trace`."""
+    newest = newest_of(report)
+    legs = legs_of(newest, report["events"])
+    nodes = tuple(_node(place, newest) for place in report["members"])
+    rules = [rule for rule in report["rules"] if rule["bucket"] == report["bucket"]]
+    regions = tuple(
+        _region(place, newest, legs.get(place["name"]), rules) for place in report["regions"]
+    )
+    headline, tone, about = _headline(newest, nodes, regions)
+    is_moving = any(one.is_moving for one in regions) or any(one.tone == "warn" for one in nodes)
+    return Summary(
+        headline=headline, tone=tone, about=about, nodes=nodes, regions=regions, is_moving=is_moving
+    )
+
+
+def _served(place: Json) -> Served | None:
+    return None if place["served"] is None else Served.from_json(place["served"])
+
+
+def _node(place: Json, newest: Served | None) -> Place:
+    served = _served(place)
+    base = Place(name=place["name"], state="Nothing", tone="off", served=served)
+    if place["problem"]:
+        why = "" if place["problem"] == SILENT else place["problem"]
+        return replace(base, state="No answer", tone="bad", why=why)
+    if newest is None:
+        return base
+    if served is not None and served.dot == newest.dot:
+        return replace(base, state=_label(served), tone="ok", has_newest=True)
+    return replace(base, state="Not received yet", tone="warn")
+
+
+def _label(served: Served) -> str:
+    return "This version" if served.kind is ServedKind.OBJECT else "Deleted"
+
+
+def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence[Json]) -> Place:
+    served, name = _served(place), str(place["name"])
+    chosen = [rule for rule in rules if rule["region"] == name and rule["is_chosen"]]
+    candidates = chosen or [rule for rule in rules if rule["region"] == name]
+    base = Place(
+        name=name,
+        state="Nothing",
+        tone="off",
+        served=served,
+        rule=str(candidates[0]["rule"]) if candidates else "",
+        leg=leg,
+    )
+    if served is not None and (newest is None or served.dot == newest.dot):
+        return replace(base, state=_label(served), tone="ok", has_newest=True)
+    if newest is None:
+        return replace(base, why=place["problem"])
+    if served is not None and served.order_key() > newest.order_key():
+        if served.kind is not ServedKind.OBJECT:
+            return replace(base, state="Deleted there", tone="info", why="it was deleted there")
+        return replace(base, state="Newer version", tone="info", why="it was written elsewhere")
+    if leg is None or leg.state is LegState.NOT_MEANT:
+        return _left_out(base, place, chosen, candidates)
+    return _with_delivery(base, place, leg)
+
+
+def _left_out(
+    base: Place, place: Json, chosen: Sequence[Json], candidates: Sequence[Json]
+) -> Place:
+    """Return the state of a region to which no change is in transit."""
+    if chosen and place["problem"]:
+        # An event that has left the log was delivered; otherwise the region would be marked as
+        # needing a new copy.
+        return replace(base, state="Unknown", why=place["problem"])
+    if chosen:
+        return replace(base, state="Missing", tone="bad", why="it was sent, but is no longer there")
+    why = (
+        f"the rule excludes it: {candidates[0]['reason']}"
+        if candidates
+        else "no rule sends it there"
+    )
+    return replace(base, state="Excluded by rule", why=why)
+
+
+def _with_delivery(base: Place, place: Json, leg: Leg) -> Place:
+    if leg.state is LegState.PARKED:
+        return replace(base, state="Needs you", tone="bad", why=leg.explanation)
+    if leg.state is LegState.SKIPPED:
+        return replace(
+            base, state="Given up", tone="warn", why=f"it was given up: {leg.explanation}"
+        )
+    if leg.state is LegState.DELIVERED:
+        if place["problem"]:
+            return replace(base, state="Delivered", tone="ok", has_newest=True)
+        why = "it arrived there, but has not reached every node yet or was deleted since"
+        return replace(base, state="Delivered", tone="info", why=why)
+    why = leg.explanation or "it is waiting in the queue"
+    return replace(base, state="On its way", tone="warn", why=why)
+
+
+def _headline(
+    newest: Served | None, nodes: Sequence[Place], regions: Sequence[Place]
+) -> tuple[str, str, Place | None]:
+    """Return the one sentence, its tone, and the region that it is about."""
+    if newest is None:
+        having = [place.name for place in regions if place.served is not None]
+        if having:
+            return f"Only in {_list(having)}: no node of this region has it", "warn", None
+        return "No node of this region has this key", "off", None
+    for tone in ("bad", "warn"):
+        for place in regions:
+            if place.tone == tone and not place.has_newest:
+                return _missing(place), tone, place
+        silent = [node.name for node in nodes if node.tone == tone]
+        if silent:
+            verb = "did not answer" if tone == "bad" else "did not receive it yet"
+            count = sum(node.has_newest for node in nodes)
+            return f"On {count} of {len(nodes)} nodes: {_list(silent)} {verb}", "warn", None
+    for place in regions:
+        if place.why and not place.has_newest:
+            return _missing(place), "info", place
+    where = _list(["this region", *(place.name for place in regions)])
+    if newest.kind is not ServedKind.OBJECT:
+        return f"Deleted everywhere: in {where}", "ok", None
+    return f"Everywhere it should be: in {where}", "ok", None
+
+
+def _missing(place: Place) -> str:
+    if place.is_moving:
+        return f"Not in {place.name} yet: {place.why}"
+    if place.served is not None and place.served.kind is ServedKind.OBJECT:
+        return f"{place.name} has another version, because {place.why}"
+    return f"Not in {place.name}, because {place.why}"
+
+
+def _list(names: Sequence[str]) -> str:
+    return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"

@@ -1,0 +1,1 @@
+"""Changes keys, headers, bodies and policies on their way to a copy."""

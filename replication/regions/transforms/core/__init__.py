@@ -1,0 +1,1 @@
+"""Pure rewriting of events and policies."""

@@ -1,0 +1,325 @@
+"""Changes the names, headers and tags of an event as its rule says.
+
+Dot, clock and context never change, so the receiver recognises duplicates and resolves conflicts. A
+bucket with another name there also has another incarnation. Both regions map the two by the same
+XOR, so a reverse rule finds the original bucket.
+"""
+
+import hashlib
+import json
+from collections.abc import Iterable, Mapping, Sequence, Sized
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from typing import Any
+from uuid import UUID
+
+from replication.core.events import (
+    COPIED,
+    OF_ORIGINAL,
+    ORIGINAL,
+    PLACED,
+    EventKind,
+    ReplicationEvent,
+)
+from replication.core.filters import ReplicationFilter
+from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.core.placing import HERE, STAND_IN, placed
+from rs3gw.storage.core.siblings import NULL_VERSION
+
+STEPS_MAX = 20
+TEXT_HEADERS = (
+    "content_type",
+    "cache_control",
+    "content_disposition",
+    "content_encoding",
+    "content_language",
+    "expires",
+    "website_redirect",
+)
+BODY_KINDS = ("recompress", "custom")
+ENCODINGS = ("gzip", "zstd", "identity")
+# The properties of its object that a delete carries, so that rules can select it.
+_FACTS = ("size", "tags", "metadata", "content_type")
+_MEMBERS = {
+    "prefix": {"from", "to"},
+    "headers": {"set", "remove"},
+    "metadata": {"set", "remove"},
+    "tags": {"set", "remove"},
+    "recompress": {"encoding"},
+    "custom": {"name", "params"},
+}
+
+Step = Mapping[str, Any]
+
+
+class BadTransform(ValueError):
+    """A step of a rule's transforms cannot be carried out; the message says which and why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Passage:
+    """The source and the destination of a rule."""
+
+    region: str
+    bucket: str
+    other_region: str
+    other_bucket: str
+
+    def incarnation(self, own: str) -> str:
+        """Return the incarnation there of a bucket's incarnation here, or the other way round."""
+        if self.bucket == self.other_bucket or not own:
+            return own
+        ends = [f"{self.region}/{self.bucket}", f"{self.other_region}/{self.other_bucket}"]
+        mask = hashlib.sha256("\n".join(sorted(ends)).encode()).digest()[:16]
+        return str(UUID(int=UUID(own).int ^ int.from_bytes(mask, "big")))
+
+
+def route_of(rule: Rule, own_region: str) -> Passage:
+    return Passage(own_region, rule.bucket, rule.region, rule.target_bucket)
+
+
+def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
+    """Raise `ValueError` if a rule is invalid, or conflicts with others to the same region."""
+    if not 0 <= rule.priority <= PRIORITY_MAX:
+        raise ValueError(f"priority must be a number from 0 to {PRIORITY_MAX}")
+    if not 1 <= rule.compression_level <= COMPRESSION_LEVEL_MAX:
+        raise ValueError(f"compression_level must be a number from 1 to {COMPRESSION_LEVEL_MAX}")
+    target = rule.target_bucket
+    if problem := check_bucket_name(target):
+        raise ValueError(f"{target!r} is not a valid bucket name: {problem.rstrip('.')}")
+    check_steps(rule.transforms, rule.filter)
+    if rule.read_through and body_steps(rule):
+        raise ValueError("read-through cannot be combined with transforms that change the bytes")
+    for other in others:
+        if other.target_bucket != target:
+            # A lane sends each change to a region once.
+            raise ValueError(
+                f"the rule {other.name} already copies this bucket to {other.target_bucket} "
+                "there; all rules from one bucket to one region must have the same destination "
+                "bucket"
+            )
+
+
+def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
+    """Raise `BadTransform` if a step is unknown, incomplete, or would give two keys one name."""
+    if not isinstance(steps, Sized):
+        raise BadTransform("transforms must be a list")
+    if len(steps) > STEPS_MAX:
+        raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")
+    for number, step in enumerate(steps, start=1):
+        if problem := _problem_of(step, objects):
+            raise BadTransform(f"transform {number}: {problem}")
+    if sum(step["kind"] == "prefix" for step in steps) > 1:
+        raise BadTransform("a rule replaces one prefix at most")
+
+
+def _problem_of(step: Step, objects: ReplicationFilter) -> str:
+    kind = step.get("kind") if isinstance(step, Mapping) else None
+    if not isinstance(kind, str) or kind not in _MEMBERS:
+        return f"kind must be one of {', '.join(_MEMBERS)}"
+    unknown = set(step) - _MEMBERS[kind] - {"kind"}
+    if unknown:
+        return f"{kind} has no option {', '.join(sorted(unknown))}"
+    if kind == "prefix":
+        return _problem_of_prefix(step, objects)
+    if kind == "recompress":
+        is_known = step.get("encoding") in ENCODINGS
+        return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
+    return _problem_of_custom(step) if kind == "custom" else _problem_of_names(step)
+
+
+def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
+    old, new = step.get("from", ""), step.get("to", "")
+    if not isinstance(old, str) or not isinstance(new, str):
+        return '"from" and "to" must be strings'
+    if not objects.fixed_prefix().startswith(old):
+        # Otherwise removing the prefix a/ would map both a/x and x to x.
+        return (
+            f"the filter must require the prefix {old!r}, or two keys could map to the same "
+            "destination key"
+        )
+    return ""
+
+
+def _problem_of_names(step: Step) -> str:
+    wanted, removed = step.get("set", {}), step.get("remove", [])
+    is_map = isinstance(wanted, Mapping) and all(isinstance(text, str) for text in wanted.values())
+    if not is_map or not isinstance(removed, list) or not all(isinstance(n, str) for n in removed):
+        return '"set" must be an object of strings, and "remove" a list of names'
+    if step["kind"] == "headers" and (set(wanted) | set(removed)) - set(TEXT_HEADERS):
+        return f"the supported headers are {', '.join(TEXT_HEADERS)}"
+    return "" if wanted or removed else 'the transform needs "set" or "remove"'
+
+
+def _problem_of_custom(step: Step) -> str:
+    if not isinstance(step.get("name"), str) or not step["name"]:
+        return '"name" must be the name of a registered transform'
+    return "" if isinstance(step.get("params", {}), Mapping) else '"params" must be an object'
+
+
+def body_steps(rule: Rule) -> tuple[Step, ...]:
+    """Return the transforms of a rule that change the bytes of objects."""
+    return tuple(step for step in rule.transforms if step["kind"] in BODY_KINDS)
+
+
+def digest_of(steps: Sequence[Step]) -> str:
+    """Return a short hash of these transforms."""
+    text = json.dumps([dict(step) for step in steps], sort_keys=True)
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def as_written(event: ReplicationEvent) -> ReplicationEvent:
+    """Return an event about a stand-in as other regions know it: with the original's dot."""
+    if ORIGINAL not in event.payload and OF_ORIGINAL not in event.payload:
+        return event
+    payload = dict(event.payload)
+    if OF_ORIGINAL in payload:
+        payload["of_actor"], payload["of_seq"] = payload.pop(OF_ORIGINAL)
+    original = payload.pop(ORIGINAL, None)
+    if original is None:
+        return replace(event, payload=payload)
+    if PLACED in payload:
+        payload[PLACED] %= STAND_IN
+        payload["headers"] = {n: v for n, v in payload["headers"].items() if n != ORIGINAL}
+    return replace(
+        event,
+        actor=original["actor"],
+        seq=original["seq"],
+        origin_region=original["region"],
+        origin_node=original["node"],
+        payload=payload | {COPIED: True},
+    )
+
+
+def withdrawal(
+    event: ReplicationEvent, decided_hlc: int, *, hides_older: bool = False
+) -> ReplicationEvent:
+    """Return the event that withdraws a version's copy from the destination.
+
+    Unlike a delete, this can be reversed: the version keeps its dot. Versions that the destination
+    wrote itself are kept.
+
+    Args:
+        decided_hlc: When it was decided; 0 for a version that has not been sent.
+        hides_older: Whether older versions of the key stay, and are not to show in its place.
+    """
+    event, kind = as_written(event), EventKind.DELETE_OBJECT_VERSION
+    if event.version_id == NULL_VERSION:
+        kind = EventKind.DELETE_OBJECT
+    elif hides_older:
+        kind = EventKind.PUT_DELETE_MARKER
+    facts = {**event.payload, **event.payload.get("was", {})}
+    was = {name: facts[name] for name in _FACTS if facts.get(name)}
+    placing = placed(decided_hlc, is_here=False)
+    return replace(
+        event,
+        kind=kind,
+        body_sha256="",
+        body_size_bytes=0,
+        payload={"was": was, COPIED: True, PLACED: placing},
+    )
+
+
+def restoration(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
+    """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
+    event = as_written(event)
+    placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
+    return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
+
+
+def place_of(rule: Rule, key: str) -> tuple[str, str]:
+    """Return an object's bucket and key at the destination."""
+    return rule.target_bucket, new_key(key, rule)
+
+
+def may_leave(former: Rule, rule: Rule) -> bool:
+    """Return whether an edited rule may select fewer objects, or put them elsewhere."""
+    return _placement(former) != _placement(rule)
+
+
+def _placement(rule: Rule) -> tuple[object, ...]:
+    return rule.bucket, rule.region, rule.target_bucket, rule.filter, rule.renames
+
+
+def choose_former(
+    former: Iterable[Rule], ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
+) -> Rule | None:
+    """Return the `former` rule that put an object where none of the `ranked` rules puts it now."""
+    sent_by = choose(former, event, own_region=own_region)
+    if sent_by is None:
+        return None
+    # A rule that is disabled or skips old objects still keeps the copies that it made.
+    present = [replace(rule, is_enabled=True, since_hlc=0) for rule in ranked]
+    rule = choose(present, event, own_region=own_region)
+    if rule is not None and place_of(rule, event.key) == place_of(sent_by, event.key):
+        return None
+    return sent_by
+
+
+def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
+    """Return an event with a rule's transforms applied, except those of its body."""
+    event = as_written(event)
+    keeps_name = event.bucket == rule.bucket == rule.target_bucket
+    if keeps_name and not rule.transforms and not rule.storage_class:
+        return event
+    passage = route_of(rule, own_region)
+    payload = dict(event.payload)
+    if event.kind == EventKind.DELETE_BUCKET and isinstance(payload.get("incarnations"), list):
+        payload["incarnations"] = [passage.incarnation(one) for one in payload["incarnations"]]
+    if event.kind == EventKind.PUT_OBJECT:
+        payload = _reshape_object(payload, rule)
+    elif event.kind == EventKind.PUT_OBJECT_TAGGING:
+        for step in rule.transforms:
+            if step["kind"] == "tags":
+                payload["value"] = _after_step(payload["value"], step)
+    return replace(
+        event,
+        bucket=passage.other_bucket,
+        bucket_incarnation=passage.incarnation(event.bucket_incarnation),
+        key=new_key(event.key, rule),
+        payload=payload,
+    )
+
+
+def new_key(key: str, rule: Rule) -> str:
+    """Return an object's key at the destination."""
+    for step in rule.transforms:
+        old = step.get("from", "")
+        if step["kind"] == "prefix" and key and key.startswith(old):
+            return str(step.get("to", "")) + key[len(old) :]
+    return key
+
+
+def old_key(key: str, rule: Rule) -> str:
+    """Return the source key for a key at the destination; "" if the rule maps none to it."""
+    for step in rule.renames:
+        new = step.get("to", "")
+        return str(step.get("from", "")) + key[len(new) :] if key.startswith(new) else ""
+    return key
+
+
+def _reshape_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
+    headers = dict(payload.get("headers", {}))
+    if rule.storage_class:
+        headers["storage_class"] = rule.storage_class
+    for step in rule.transforms:
+        if step["kind"] == "headers":
+            # An event stores the media type separately from its other headers.
+            all_headers = {**headers, "content_type": payload.get("content_type", "")}
+            texts = _after_step({n: t for n, t in all_headers.items() if n in TEXT_HEADERS}, step)
+            headers = {n: t for n, t in headers.items() if n not in TEXT_HEADERS} | texts
+            payload["content_type"] = headers.pop("content_type", "") or "binary/octet-stream"
+        elif step["kind"] in ("metadata", "tags"):
+            payload[step["kind"]] = _after_step(payload.get(step["kind"], {}), step)
+    return {**payload, "headers": headers}
+
+
+def _after_step(current: Mapping[str, Any], step: Step) -> dict[str, Any]:
+    patterns = step.get("remove", [])
+    kept = {
+        name: text
+        for name, text in current.items()
+        if not any(fnmatchcase(name, pattern) for pattern in patterns)
+    }
+    return kept | dict(step.get("set", {}))

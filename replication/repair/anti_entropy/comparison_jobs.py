@@ -1,0 +1,102 @@
+"""Jobs that compare this node's index with another node's, by schedule or on demand."""
+
+import random
+
+from django.conf import settings
+from django.db.models import QuerySet
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Liveness, NodeInfo
+from replication.jobs.controls import forget_ended
+from replication.jobs.turns import Turn, work_on_all
+from replication.log.errors import ControlError
+from replication.log.sending.throttling import Halted
+from replication.log.status import member_progress
+from replication.models import OPEN_STATES, Comparison
+from replication.repair.anti_entropy.index_comparison import compare_with
+from rs3gw.common import clock
+
+KEPT_MAX = 1000
+WAITING_MAX = 50
+SCHEDULE = "schedule"
+
+
+def start(
+    *, peer: str = "", bucket: str = "", is_dry_run: bool = False, author: str
+) -> list[Comparison]:
+    """Start a comparison with one node, or with every other node that is alive.
+
+    Raises:
+        ControlError: There is no such node, or too many comparisons are waiting.
+    """
+    nodes = {node.node_id: node for node in _peers()}
+    if peer and peer not in nodes:
+        raise ControlError(f"{peer} is not another node of this region.")
+    peers = [peer] if peer else [n for n, i in nodes.items() if i.liveness == Liveness.ALIVE]
+    if not peers:
+        raise ControlError("No other node of this region is alive.")
+    if open_comparisons().count() + len(peers) > WAITING_MAX:
+        raise ControlError("Too many comparisons are waiting; wait for them or cancel some.")
+    return [
+        Comparison.objects.create(
+            peer=name,
+            bucket=bucket,
+            is_dry_run=is_dry_run,
+            changed_by=author,
+            created_at=clock.utcnow(),
+        )
+        for name in peers
+    ]
+
+
+def _peers() -> list[NodeInfo]:
+    """Return the nodes to compare with. What an evicted node holds may be out of date."""
+    if member_progress.is_rejoining():
+        return []
+    evicted = member_progress.evicted_ids()
+    return [node for node in cluster_selectors.peers() if node.node_id not in evicted]
+
+
+def open_comparisons() -> QuerySet[Comparison]:
+    return Comparison.objects.filter(state__in=OPEN_STATES).order_by("pk")
+
+
+def start_by_schedule(rng: random.Random) -> None:
+    """Start a comparison with one random node that is alive, unless one is open."""
+    alive = [n.node_id for n in _peers() if n.liveness == Liveness.ALIVE]
+    if alive and not open_comparisons().exists():
+        start(peer=rng.choice(sorted(alive)), author=SCHEDULE)
+
+
+def why_tombstones_stay() -> str:
+    """Return why tombstones must be kept now; "" if they can be cleaned up.
+
+    A comparison could bring a deleted object back, even while it stops after a pause or cancel.
+    """
+    is_running = Comparison.objects.filter(lease_until__gte=clock.utcnow()).exists()
+    return "indexes are being compared" if is_running else ""
+
+
+def work() -> None:
+    work_on_all(open_comparisons())
+    forget_ended(Comparison.objects.all(), KEPT_MAX)
+
+
+def compare(turn: Turn[Comparison]) -> None:
+    """Compare with the other node. After a pause it starts over; earlier repairs remain."""
+    job = turn.job
+    job.started_at = job.started_at or clock.utcnow()
+    job.keys_differing = job.keys_in_flight = job.keys_repaired = job.keys_left = 0
+    job.causes, job.sample, job.last_error = {}, [], ""
+    node = cluster_selectors.member(job.peer)
+    if node is None:
+        raise ControlError(f"{job.peer} is not another node of this region any more.")
+
+    def progress() -> None:
+        turn.save()
+        if turn.is_halted():
+            raise Halted
+
+    repairs_max = 0 if job.is_dry_run else settings.RS3GW_COMPARE_REPAIRS_MAX
+    compare_with(node, job, repairs_max, progress)
+    turn.finish()

@@ -1,0 +1,169 @@
+"""How complete the bodies of this node are, and what a change of the members would move."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from django.conf import settings
+from django.db.models import Count, Sum
+
+from cluster.core.placement import SHARDS, shard_of
+from replication.log.body_holders import current, current_violations
+from replication.log.core import body_placement as core
+from replication.log.core.body_placement import Load, Move, Plan
+from replication.log.errors import ControlError
+from replication.models import (
+    DamagedBody,
+    HealingCount,
+    HealingItem,
+    HealingJob,
+    ItemKind,
+    JobKind,
+    JobState,
+)
+from replication.repair.healing import transfers
+from rs3gw.common import database
+from rs3gw.storage import rows
+from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.selectors import whole_usage
+
+_SINGLE = (
+    "SELECT sha256, MAX(size_bytes) FROM storage_objectversion "
+    "WHERE sha256 > %s AND NOT (sha256 = '') AND state = 'live' "
+    "GROUP BY sha256 ORDER BY sha256 LIMIT %s"
+)
+PAGE_ROWS = 5000
+PARTED_ROWS = 100
+READ_MAX = 200_000
+COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Summary:
+    """How complete the bodies of this node are.
+
+    Attributes:
+        violations: The placement requirements that are not met, as sentences.
+        withheld: Why the copies of failed members are not rebuilt; "" if nothing prevents it.
+        given_up: Members whose copies are rebuilt on others.
+        missing: Bodies that this node should have and lacks, as far as it knows.
+        lost: Missing bodies that no reachable node has.
+        suspects: Bodies that wait for a checksum test because their size was wrong.
+        damaged: Damaged bodies without a good copy here yet.
+        damaged_entries: Damaged entries of the index without a good copy here yet.
+    """
+
+    violations: tuple[str, ...]
+    withheld: str
+    given_up: tuple[str, ...]
+    missing: Load
+    lost: int
+    suspects: int
+    damaged: int
+    damaged_entries: int
+
+
+def summary() -> Summary:
+    plan = current()
+    fetch = HealingItem.objects.filter(kind=ItemKind.FETCH)
+    missing = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
+    damaged = DamagedBody.objects.filter(repaired_at__isnull=True, is_needed=True)
+    return Summary(
+        violations=current_violations(),
+        withheld=plan.withheld,
+        given_up=plan.given_up,
+        missing=Load(missing["count"], int(missing["size"] or 0)),
+        lost=transfers.lost(),
+        suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
+        damaged=damaged.filter(entry_row__isnull=True).count(),
+        damaged_entries=damaged.filter(entry_row__isnull=False).count(),
+    )
+
+
+def counts() -> dict[str, Load]:
+    """Return what was done so far, by each name of `COUNTS`."""
+    stored = {row.name: Load(row.bodies, row.size_bytes) for row in HealingCount.objects.all()}
+    return {name: stored.get(name, Load()) for name in COUNTS}
+
+
+def open_job_counts() -> dict[tuple[str, str], int]:
+    """Return how many jobs are running and paused, by kind and state."""
+    states = (JobState.RUNNING, JobState.PAUSED)
+    jobs = Counter(HealingJob.objects.filter(state__in=states).values_list("kind", "state"))
+    return {(str(kind), str(state)): jobs[kind, state] for kind in JobKind for state in states}
+
+
+def last_scrub_at() -> float:
+    """Return when the last complete scrub ended, in seconds since 1970; 0 when none did."""
+    done = HealingJob.objects.filter(kind=JobKind.SCRUB, state=JobState.DONE)
+    ended = done.order_by("-id").values_list("finished_at", flat=True).first()
+    return ended.timestamp() if ended is not None else 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Preview:
+    """What a membership change would move, the largest moves first."""
+
+    before: Mapping[str, Load]
+    after: Mapping[str, Load]
+    moves: list[Move]
+    violations: tuple[str, ...]
+
+
+def preview(plan: Plan | None = None) -> Preview:
+    """Return what would move under another plan than the present one."""
+    now, factor = current(), settings.RS3GW_REPLICATION_FACTOR
+    after = plan or now
+    shards = shard_loads()
+    return Preview(
+        before=core.loads(shards, now, factor),
+        after=core.loads(shards, after, factor),
+        moves=core.moves(shards, now, after, factor),
+        violations=core.violations(after, factor),
+    )
+
+
+def plan_with(node_id: str, *, weight: float) -> Plan:
+    """Return the current plan with another weight for one member; 0 is a member that leaves."""
+    plan = current()
+    known = [member.node_id for member in plan.members]
+    if node_id not in known:
+        raise ControlError(
+            f"{node_id} is not a node that stores objects. There are: {', '.join(known)}."
+        )
+    return core.with_weight(plan, node_id, weight)
+
+
+def shard_loads() -> dict[int, Load]:
+    """Return how many bodies and bytes are in each virtual shard, without small bodies.
+
+    A large index is not read for that, because hashes spread bodies evenly.
+    """
+    versions, total_bytes = whole_usage()
+    if versions > READ_MAX:
+        return dict.fromkeys(range(SHARDS), Load(versions // SHARDS, total_bytes // SHARDS))
+    loads: dict[int, Load] = {}
+    for sha256, size_bytes in _all_bodies():
+        if size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+            shard = shard_of(sha256)
+            loads[shard] = loads.get(shard, Load()).plus(Load(1, size_bytes))
+    return loads
+
+
+def _all_bodies() -> Iterator[tuple[str, int]]:
+    last = ""
+    while page := database.fetch_all(_SINGLE, (last, PAGE_ROWS)):
+        yield from ((str(sha256), int(size_bytes)) for sha256, size_bytes in page)
+        last = page[-1][0]
+    yield from _bodies_of_parts()
+
+
+def _bodies_of_parts() -> Iterator[tuple[str, int]]:
+    """Yield the parts of objects that were uploaded in parts; a part of two objects comes twice."""
+    after = 0
+    parted = ObjectVersion.objects.filter(sha256="", state="live").exclude(parts=[])
+    multipart_ids = parted.order_by("pk").values_list("pk", flat=True)
+    while ids := list(multipart_ids.filter(pk__gt=after)[:PARTED_ROWS]):
+        for entry in rows.intact_entries(rows.read_rows(ids)):
+            yield from entry.bodies()
+        after = ids[-1]

@@ -1,0 +1,421 @@
+"""Deletes events, tombstones and related rows that no node needs any more.
+
+A tombstone is deleted once it is settled (`core.applied_by_all`), so the object cannot
+come back. Attributes of deleted versions, deleted buckets, old register values and gaps in the
+applied ranges are cleaned up too.
+
+An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
+paused rule needs it, every registered member has applied it, and it is older than the retention.
+Age alone is never enough. If a destination's backlog grows too large, `enforce_limits` gives it up:
+a member is evicted, and a remote region gets a full copy when it returns.
+"""
+
+import json
+import logging
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+
+from django.conf import settings
+from django.db.models import Count, F, Min, Q, QuerySet
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Liveness
+from replication.log import bucket_owners, bucket_state
+from replication.log.core.applied_by_all import (
+    CommonProgress,
+    Limits,
+    exceeded,
+    forgettable,
+    remote_writers,
+)
+from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.sending import lanes, paused_rules
+from replication.log.status import failures, member_progress, selectors
+from replication.log.status.member_progress import RegionProgress
+from replication.log.status.selectors import LaneStatus
+from replication.models import (
+    AppliedActor,
+    BucketFarewell,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    Lane,
+    LaneState,
+    MemberFrontier,
+    Register,
+    RegisterRevision,
+    ReplicationEventRecord,
+    SkippedEvent,
+    UpkeepCount,
+)
+from replication.repair import eviction
+from replication.repair.anti_entropy import index_sums
+from rs3gw.common import clock, database, hlc, process_state
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import commit, conflict_strategies, conflicts, rows, versions
+from rs3gw.storage.core.placing import STAND_IN, decided_hlc
+from rs3gw.storage.core.siblings import Sibling, Stamp
+from rs3gw.storage.errors import EntryDamaged
+from rs3gw.storage.models import (
+    Bucket,
+    BucketState,
+    ClockShard,
+    ObjectVersion,
+    VersionAttribute,
+)
+
+logger = logging.getLogger(__name__)
+BATCH_ROWS = 200
+TOMBSTONES_LOOKED_AT_MAX = 20_000
+ATTRIBUTES_MAX = 20_000
+BUCKETS_MAX = 500
+REVISIONS_KEPT = 100
+_TOMBSTONES = (
+    "SELECT id, bucket_id, key, version_id, actor, seq, hlc, context "  # noqa: S608
+    "FROM storage_objectversion "
+    f"WHERE state = 'tombstone' AND hlc < %s AND \"placing\" %% {STAND_IN} / 2 < %s "
+    "AND (hlc > %s OR (hlc = %s AND id > %s)) "
+    "ORDER BY hlc, id LIMIT %s"
+)
+_ORPHANS = (
+    "SELECT a.id, a.actor, a.seq FROM storage_versionattribute a "
+    "WHERE a.id > %s AND a.set_hlc < %s AND NOT EXISTS "
+    "(SELECT 1 FROM storage_objectversion v WHERE v.actor = a.actor AND v.seq = a.seq) "
+    "ORDER BY a.id LIMIT %s"
+)
+# Where the last run stopped: (hlc, row id).
+_cursor: list[tuple[int, int]] = [(-1, 0)]
+EVENTS_AT_ONCE = 1000
+OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
+SKIPS_KEPT = timedelta(days=30)
+
+
+@process_state.on_reset
+def _reset() -> None:
+    _cursor[0] = (-1, 0)
+
+
+def forget_tombstones() -> int:
+    """Delete settled tombstones that are old enough; return how many."""
+    region = member_progress.of_region()
+    if region.blocked_because:
+        logger.debug("tombstones cannot be cleaned up: %s", region.blocked_because)
+        return 0
+    age_ms = int(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS * 1000)
+    before = hlc.pack(clock.now_ms() - age_ms) if age_ms else 2**62
+    removed = _delete_settled_tombstones(region.common, before)
+    count("tombstones", removed)
+    return removed
+
+
+def _delete_settled_tombstones(common: CommonProgress, before: int) -> int:
+    removed = checked = 0
+    # An import must not bring back keys that were deleted here, however long ago.
+    kept = set(Bucket.objects.filter(name__in=selectors.importing_buckets()).values_list("pk"))
+    while checked < TOMBSTONES_LOOKED_AT_MAX:
+        at_hlc, at_id = _cursor[0]
+        page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
+        settled = [
+            row for row in page if (row[1],) not in kept and common.is_settled(_sibling(row))
+        ]
+        places = sorted({(row[1], row[2], row[3]) for row in settled})
+        if places:
+            removed += commit.run(partial(_forget_versions, places, common, before))
+        checked += len(page)
+        _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
+        if len(page) < BATCH_ROWS:
+            break
+    return removed
+
+
+def _sibling(row: Sequence[object]) -> Sibling:
+    actor, seq, stamp = (int(str(number)) for number in row[4:7])
+    context = VectorClock.from_json(json.loads(str(row[7])))
+    return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
+
+
+def _forget_versions(
+    places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int
+) -> int:
+    def may_go(sibling: Sibling) -> bool:
+        # The age of a copy that was taken away counts from that decision.
+        age = max(sibling.stamp.hlc, decided_hlc(sibling.placing))
+        return age < before and common.is_settled(sibling)
+
+    def forget(bucket_id: int, key: str, version_id: str) -> int:
+        pick = conflict_strategies.picker(bucket_id)
+        # A damaged row keeps its own key from being cleaned up, but not the other keys.
+        with suppress(EntryDamaged):
+            return versions.forget_values(
+                bucket_id, key, version_id, lambda values: forgettable(values, may_go, pick)
+            )
+        return 0
+
+    return sum(forget(*place) for place in places)
+
+
+def tidy() -> None:
+    """Delete obsolete rows other than object versions; runs periodically."""
+    eviction.end_settled()
+    member_progress.forget_former_members()
+    region = member_progress.of_region()
+    _close_remote_gaps(region)
+    if not region.blocked_because:
+        count("buckets", _forget_buckets(region.common))
+    age_seconds = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS
+    count("attributes", _forget_attributes(hlc.pack(clock.now_ms() - int(age_seconds * 1000))))
+    count("revisions", _forget_revisions())
+    retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
+    count("deliveries", _forget_deliveries(clock.utcnow() - retention))
+
+
+def count(name: str, removed: int) -> None:
+    """Add to how many rows of a kind were deleted."""
+    if removed:
+        UpkeepCount.objects.get_or_create(name=name)
+        UpkeepCount.objects.filter(name=name).update(removed=F("removed") + removed)
+
+
+def _close_remote_gaps(region: RegionProgress) -> None:
+    """Close the gaps in the applied ranges of remote writers that nobody will fill any more."""
+    reported = [one for one in region.others.values() if one is not None]
+    remote = remote_writers([member_progress.own_progress(), *reported])
+    for actor in remote:
+        through = max(one.settled.get(actor, 0) for one in reported) if reported else 0
+        row, _ = AppliedActor.objects.get_or_create(actor=actor)
+        AppliedActor.objects.filter(actor=actor).update(
+            is_remote=True, settled=max(row.settled, through)
+        )
+        closed = region.common.settled.get(actor, 0)
+        if not region.common.silent and row.frontier < closed:
+            commit.run(partial(eviction.close_gap, actor, 1, closed))
+
+
+def _forget_attributes(before: int) -> int:
+    """Delete the attribute changes of versions that are gone for good."""
+    applied = selectors.applied()
+    removed = checked = after = 0
+    while checked < ATTRIBUTES_MAX:
+        orphans = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
+        gone = [
+            row_id
+            for row_id, actor, seq in orphans
+            if applied.get(actor, AppliedRanges()).contains(seq)
+        ]
+        removed += VersionAttribute.objects.filter(pk__in=gone).delete()[0]
+        checked += len(orphans)
+        if len(orphans) < BATCH_ROWS:
+            break
+        after = orphans[-1][0]
+    return removed
+
+
+def _forget_revisions() -> int:
+    """Keep the newest values of each register."""
+    crowded = (
+        RegisterRevision.objects.values("register")
+        .annotate(total=Count("pk"))
+        .filter(total__gt=REVISIONS_KEPT)
+        .values_list("register", flat=True)
+    )
+    removed = 0
+    for register_id in list(crowded):
+        kept = RegisterRevision.objects.filter(register=register_id).order_by("-pk")
+        oldest = kept.values_list("pk", flat=True)[REVISIONS_KEPT - 1]
+        removed += kept.filter(pk__lt=oldest).delete()[0]
+    return removed
+
+
+def _forget_deliveries(before: datetime) -> int:
+    done = Delivery.objects.filter(state=DeliveryState.DONE, settled_at__lt=before)
+    return done.delete()[0]
+
+
+def _forget_buckets(common: CommonProgress) -> int:
+    """Delete buckets that were deleted everywhere and that no event can name any more.
+
+    This takes two steps: first everyone must have what is known here, including the delete; then
+    everyone must have all that was written until then.
+    """
+    here = {a: seq for a, seq in selectors.frontiers().items() if a in common.settled}
+    deleted = Bucket.objects.filter(state=BucketState.DELETED, delete_hlc__isnull=False)
+    removed = 0
+    for bucket in deleted.order_by("pk")[:BUCKETS_MAX]:
+        step, is_new = BucketFarewell.objects.get_or_create(
+            bucket_id=bucket.pk, defaults={"mark": here}
+        )
+        reached = not is_new and common.has_reached(
+            {int(actor): int(seq) for actor, seq in step.mark.items()}
+        )
+        if not reached or _may_be_named_again(bucket):
+            continue
+        if not step.is_last:
+            BucketFarewell.objects.filter(pk=step.pk).update(mark=here, is_last=True)
+            continue
+        commit.run(partial(_remove_entries, bucket))
+        # Taking entries out of the sums of the index needs the row of their bucket.
+        if index_sums.fold():
+            removed += commit.run(partial(_remove_bucket, bucket))
+    return removed
+
+
+def _may_be_named_again(bucket: Bucket) -> bool:
+    """Return whether a region or a setting may still name the bucket, or a renamed one needs it."""
+    name = bucket_state.base_name(bucket)
+    is_remote = bucket.region != settings.RS3GW_REGION
+    renamed = Bucket.objects.filter(state=BucketState.RENAMED, name__startswith=name)
+    return is_remote or bucket_owners.is_referred_to(name) or renamed.exists()
+
+
+def _remove_entries(bucket: Bucket) -> bool:
+    """Lock a deleted bucket and delete its entries; return False if it is in use again."""
+    locked = Bucket.objects.select_for_update().filter(pk=bucket.pk, state=BucketState.DELETED)
+    if not locked.exists():
+        return False
+    ids = ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)
+    rows.delete_versions(list(ids))
+    return True
+
+
+def _remove_bucket(bucket: Bucket) -> int:
+    name = bucket_state.base_name(bucket)
+    if not _remove_entries(bucket):
+        return 0
+    conflicts.drop_of(bucket)
+    BucketFarewell.objects.filter(pk=bucket.pk).delete()
+    Register.objects.filter(scope=f"bucket:{bucket.incarnation}").delete()
+    bucket.delete()
+    bucket_state.settle(name)
+    return 1
+
+
+def trim_log(*, before: datetime) -> int:
+    """Delete delivered events created before `before`; return how many.
+
+    A node that was removed deletes nothing: it has no lanes to ask, and what it still holds may be
+    sent when it has joined again.
+    """
+    if cluster_selectors.own_removal() is not None:
+        return 0
+    active = Lane.objects.exclude(state=LaneState.RESYNC)
+    cursors = dict(
+        active.values("shard").annotate(least=Min("cursor")).values_list("shard", "least")
+    )
+    for shard, floor in paused_rules.floors().items():
+        cursors[shard] = min(cursors.get(shard, floor), floor)
+    stable = member_progress.of_region().common.stable
+    deleted = 0
+    for shard, actor in list(ClockShard.objects.values_list("shard", "actor")):
+        # For events of remote regions that this node passes on, only the lanes count: a remote
+        # writer sends this region only some of its events, so its frontiers have gaps.
+        applied = Q(seq__lte=stable.get(actor, 0)) | ~Q(actor=actor)
+        events = ReplicationEventRecord.objects.filter(applied, shard=shard, created_at__lt=before)
+        if shard in cursors:
+            events = events.filter(position__lte=cursors[shard])
+        open_ids = Delivery.objects.filter(
+            state__in=OPEN_STATES, lane__in=active.filter(shard=shard)
+        ).values("event_id")
+        deleted += _delete_events(events.exclude(pk__in=open_ids))
+    _forget_skips()
+    return deleted
+
+
+def _delete_events(events: QuerySet[ReplicationEventRecord]) -> int:
+    deleted = 0
+    while True:
+        ids = list(events.values_list("pk", flat=True)[:EVENTS_AT_ONCE])
+        if ids:
+            commit.run(ReplicationEventRecord.objects.filter(pk__in=ids).delete)
+        deleted += len(ids)
+        if len(ids) < EVENTS_AT_ONCE:
+            return deleted
+
+
+def _forget_skips() -> None:
+    """Delete the records of gaps that everyone concerned has closed."""
+    reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
+    for row in SkippedEvent.objects.all():
+        wanted = [row.destination] if row.destination else list(reported)
+        closed = all(reported.get(name, {}).get(str(row.actor), 0) >= row.high for name in wanted)
+        if (closed and wanted) or row.created_at < clock.utcnow() - SKIPS_KEPT:
+            row.delete()
+
+
+def enforce_limits() -> None:
+    """Give up destinations whose backlog exceeds the limits."""
+    for row in MemberFrontier.objects.all():
+        lanes.confirm_frontiers(row.node_id, {int(a): seq for a, seq in row.frontiers.items()})
+    statuses = selectors.lanes_overview(counts_all=True)
+    links: dict[tuple[str, str], list[LaneStatus]] = {}
+    for status in statuses:
+        lane = status.lane
+        links.setdefault((lane.destination_kind, lane.destination), []).append(status)
+    for (kind, destination), link in links.items():
+        reason = _exceeded_limit(kind, link)
+        if kind == DestinationKind.MEMBER:
+            _evict_if_needed(destination, reason)
+        elif reason:
+            _stop_for_resync(destination, reason)
+    paused_rules.enforce_limits()
+
+
+def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
+    prefix = "RS3GW_OUTBOX_MAX" if kind == DestinationKind.MEMBER else "RS3GW_REGION_OUTBOX_MAX"
+    limits = Limits(
+        events=getattr(settings, f"{prefix}_EVENTS"),
+        size_bytes=getattr(settings, f"{prefix}_BYTES"),
+        age_seconds=getattr(settings, f"{prefix}_AGE_SECONDS"),
+    )
+    # One refused bucket must not stop the link for all others.
+    refused = failures.refused_counts()
+    events = sum(status.pending + status.retrying + status.parked for status in link)
+    return exceeded(
+        limits,
+        events=events - sum(refused.get(status.lane.pk, 0) for status in link),
+        size_bytes=sum(status.pending_bytes for status in link),
+        age_seconds=max(status.waiting_seconds for status in link),
+    )
+
+
+def _evict_if_needed(node_id: str, reason: str) -> None:
+    node = cluster_selectors.member(node_id)
+    if node is None:
+        return
+    reported = MemberFrontier.objects.filter(
+        node_id=node_id, actor=node.actor, incarnation=node.incarnation
+    ).first()
+    if reported is None and node.liveness == Liveness.ALIVE:
+        # Its lanes have just started at the oldest event, and it has not reported its progress yet.
+        return
+    reason = reason or _needs_trimmed_events(reported)
+    if reason:
+        eviction.evict_by_limit(node, reason)
+
+
+def _needs_trimmed_events(reported: MemberFrontier | None) -> str:
+    """Return the reason if a member needs events that were trimmed from the log, else ""."""
+    if reported is None:
+        return ""
+    frontiers: Mapping[str, int] = reported.frontiers
+    own = member_progress.own_progress()
+    skipped = {(row.actor, row.low) for row in SkippedEvent.objects.all()}
+    for writer in own.writers:
+        known = frontiers.get(str(writer), 0)
+        if known < own.settled[writer] and (writer, known + 1) not in skipped:
+            return (
+                f"it is missing this node's changes after number {known}, which are no longer kept"
+            )
+    return ""
+
+
+def _stop_for_resync(name: str, reason: str) -> None:
+    link = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=name)
+    changed = link.exclude(state=LaneState.RESYNC).update(
+        state=LaneState.RESYNC,
+        last_error=f"needs a new copy: {reason}",
+        last_error_at=clock.utcnow(),
+    )
+    if changed:
+        logger.error("region %s needs a new copy: %s", name, reason)

@@ -1,0 +1,73 @@
+"""The JSON document that a channel receives, its id and its signature."""
+
+import hashlib
+import hmac
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Any
+
+from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.decisions import Notification, Standing, Step
+from rs3gw.alerts.core.measures import format_value
+
+# A message that could not be delivered for so long is given up.
+KEPT_SECONDS = 86_400.0
+RETRY_SECONDS = 15.0
+RETRY_SECONDS_MAX = 900.0
+ID_DIGITS = 32
+_PREFIXES = {
+    Notification.FIRES: "",
+    Notification.STILL_FIRES: "Still: ",
+    Notification.RESOLVED: "Resolved: ",
+}
+
+
+def sentence(rule: Rule, standing: Standing) -> str:
+    value = format_value(rule.watched.unit, standing.value)
+    return rule.watched.sentence.format(node=standing.node, about=standing.about, value=value)
+
+
+def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any]:
+    """Return the message about a step; `origin` says when and where it was written."""
+    standing, notification = step.standing, step.notification or Notification.FIRES
+    return {
+        "kind": str(notification),
+        "text": f"{_PREFIXES[notification]}{sentence(rule, standing)}",
+        **origin,
+        "alert": {
+            "rule": rule.name,
+            "title": rule.title,
+            "severity": str(rule.severity),
+            "node": standing.node,
+            "about": standing.about,
+            "measure": rule.measure,
+            "value": standing.value,
+            "unit": str(rule.watched.unit),
+            "threshold": rule.threshold,
+            "since": iso_time(standing.since),
+            "ended_at": iso_time(standing.ended_at) if standing.ended_at else None,
+        },
+    }
+
+
+def message_id(channel: str, step: Step) -> str:
+    """Return the id of a message. The same message has the same id on every attempt."""
+    standing = step.standing
+    times = (f"{standing.since:.3f}", f"{step.notified_before:.3f}")
+    parts = (channel, standing.rule, standing.node, standing.about, str(step.notification), *times)
+    return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:ID_DIGITS]
+
+
+def iso_time(at: float) -> str:
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def signature(secret: str, time: str, body: bytes) -> str:
+    """Return the HMAC-SHA256 of the time header, a dot and the body."""
+    code = hmac.new(secret.encode(), time.encode() + b"." + body, hashlib.sha256)
+    return f"v1={code.hexdigest()}"
+
+
+def retry_seconds(attempts: int) -> float:
+    """Return the delay before the next attempt, after `attempts` >= 1 failures in a row."""
+    return min(RETRY_SECONDS_MAX, RETRY_SECONDS * 2.0 ** min(attempts - 1, 10))

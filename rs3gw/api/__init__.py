@@ -1,0 +1,1 @@
+"""REST API of the node as a whole: buckets, cluster state, jobs, tasks and settings."""

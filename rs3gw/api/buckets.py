@@ -1,0 +1,177 @@
+"""`/api/buckets`: buckets, their quotas and their objects."""
+
+from typing import Any
+
+from django.conf import settings
+from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
+from rest_framework import mixins, serializers, viewsets
+from rest_framework.decorators import action
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from replication.log.writes import bucket_writes
+from replication.repair import read_repair
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.storage import listing, selectors
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
+
+OBJECTS_MAX = 1000
+_FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
+
+
+class UsageSerializer(Serializer):
+    """The size of a bucket when it was last counted."""
+
+    object_count = serializers.IntegerField()
+    version_count = serializers.IntegerField(
+        help_text="Includes older versions and delete markers."
+    )
+    size_bytes = serializers.IntegerField(help_text="Total size of all versions.")
+    measured_at = serializers.DateTimeField()
+
+
+class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
+    """A bucket."""
+
+    name = serializers.CharField(max_length=63)
+    owner = serializers.CharField(max_length=64, default="root")
+    usage = serializers.SerializerMethodField(help_text="null until the first count.")
+
+    class Meta:
+        model = Bucket
+        fields = [
+            "name",
+            "owner",
+            "region",
+            "state",
+            "versioning",
+            "incarnation",
+            "created_at",
+            "quota_bytes",
+            "quota_objects",
+            "usage",
+        ]
+        read_only_fields = ["region", "state", "versioning", "incarnation", "created_at"]
+        # The service decides about names that are taken, with S3's own error.
+        validators: list[Any] = []
+
+    @extend_schema_field(UsageSerializer(allow_null=True))
+    def get_usage(self, bucket: Bucket) -> dict[str, Any] | None:
+        """Return how much the bucket holds."""
+        usage = selectors.usage_of(bucket)
+        return None if usage is None else UsageSerializer(usage).data
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        """Refuse fields that a new bucket would not get, instead of ignoring them."""
+        defaults = {"region": settings.RS3GW_REGION, "versioning": ""}
+        refused = [
+            name
+            for name, value in self.initial_data.items()
+            if name not in _FIELDS_OF_NEW_BUCKET and defaults.get(name, self) != value
+        ]
+        if refused:
+            problem = "A bucket cannot be created with this field. Set it afterwards."
+            raise serializers.ValidationError(dict.fromkeys(refused, problem))
+        return attrs
+
+    def validate_name(self, name: str) -> str:
+        if problem := check_bucket_name(name):
+            raise serializers.ValidationError(problem)
+        return name
+
+
+class ObjectSerializer(Serializer):
+    """An object of a listing."""
+
+    key = serializers.CharField()
+    size_bytes = serializers.IntegerField()
+    etag = serializers.CharField()
+    last_modified = serializers.DateTimeField()
+    version_id = serializers.CharField()
+    content_type = serializers.CharField(source="headers.content_type")
+    origin_node = serializers.CharField()
+
+
+class ObjectPageSerializer(Serializer):
+    """A page of a listing, in key order."""
+
+    objects = ObjectSerializer(many=True)
+    common_prefixes = serializers.ListField(child=serializers.CharField())
+    is_truncated = serializers.BooleanField()
+    next_start_after = serializers.CharField()
+
+
+class ListingQuerySerializer(Serializer):
+    """Which part of a bucket to list."""
+
+    prefix = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
+    delimiter = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
+    start_after = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
+    limit = serializers.IntegerField(default=OBJECTS_MAX, min_value=1, max_value=OBJECTS_MAX)
+
+
+class BucketViewSet(
+    mixins.ListModelMixin,
+    mixins.RetrieveModelMixin,
+    mixins.CreateModelMixin,
+    mixins.DestroyModelMixin,
+    viewsets.GenericViewSet[Any],
+):
+    """Buckets of this region."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    queryset = Bucket.objects.filter(state__in=selectors.SERVED_STATES).select_related("usage")
+    serializer_class = BucketSerializer
+    lookup_field = "name"
+    lookup_value_regex = "[^/]+"
+    filterset_fields = ["owner", "state"]
+
+    def perform_create(self, serializer: Any) -> None:
+        fields = dict(serializer.validated_data)
+        quota = wanted_quota(None, fields)
+        bucket = bucket_writes.create_bucket(**fields)
+        if quota is not None:
+            author = self.request.user.get_username()
+            bucket_writes.save_quota(bucket=bucket, quota=quota, author=author)
+        serializer.instance = selectors.get_bucket(bucket.name)
+
+    @operation(body=QuotaSerializer, answer=BucketSerializer)
+    def partial_update(self, request: Request, data: Data, name: str) -> object:
+        """Set how much a bucket may hold."""
+        bucket = self.get_object()
+        quota = wanted_quota(bucket, data)
+        if quota is not None:
+            bucket_writes.save_quota(bucket=bucket, quota=quota, author=request.user.get_username())
+        return self.get_object()
+
+    def perform_destroy(self, instance: Bucket) -> None:
+        bucket_writes.delete_bucket(bucket=instance)
+
+    @extend_schema(
+        parameters=[
+            OpenApiParameter("prefix", str, description="Only keys with this prefix."),
+            OpenApiParameter("delimiter", str, description="Character that groups keys, often /."),
+            OpenApiParameter("start_after", str, description="Only keys after this one."),
+            OpenApiParameter("limit", int, description=f"1 to {OBJECTS_MAX}."),
+        ],
+        responses=ObjectPageSerializer,
+    )
+    @action(detail=True, filter_backends=[])
+    def objects(self, request: Request, name: str) -> Response:
+        """List a bucket's objects in key order."""
+        query = ListingQuerySerializer(data=request.query_params)
+        query.is_valid(raise_exception=True)
+        options, bucket = dict(query.validated_data), self.get_object()
+        read_repair.prepare_listing(bucket)
+        page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
+        return Response(
+            {
+                "objects": ObjectSerializer(page.entries, many=True).data,
+                "common_prefixes": page.common_prefixes,
+                "is_truncated": page.is_truncated,
+                "next_start_after": page.next_start_after if page.is_truncated else "",
+            }
+        )

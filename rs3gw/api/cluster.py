@@ -1,0 +1,111 @@
+"""`/api/cluster/status` and `/api/cluster/replication`, for monitoring."""
+
+from django.conf import settings
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+
+from cluster import selectors as cluster
+from cluster.conf import cluster_id, is_enabled
+from replication.log.api.lanes import LaneSerializer
+from replication.log.status import selectors as replication
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+
+
+class HealthSerializer(Serializer):
+    """Counts over the nodes that have not left."""
+
+    total_nodes = serializers.IntegerField()
+    healthy_nodes = serializers.IntegerField()
+    failed_nodes = serializers.IntegerField()
+
+
+class StatusSerializer(Serializer):
+    """The region as this node sees it."""
+
+    cluster_id = serializers.CharField()
+    node_id = serializers.CharField()
+    region = serializers.CharField()
+    version = serializers.CharField()
+    commit = serializers.CharField(help_text="Source revision of the build; empty if unknown.")
+    state = serializers.CharField(help_text="State of this node.")
+    enabled = serializers.BooleanField(help_text="Whether clustering is on.")
+    mode = serializers.ChoiceField(choices=["sync", "async", "quorum"])
+    replication_factor = serializers.IntegerField()
+    health = HealthSerializer()
+    quorum_available = serializers.BooleanField()
+    quorum_size = serializers.IntegerField(help_text="Nodes that count for a majority.")
+
+
+class StatsSerializer(Serializer):
+    """Sums over all lanes of this node."""
+
+    events_replicated = serializers.IntegerField()
+    events_pending = serializers.IntegerField()
+    events_retrying = serializers.IntegerField()
+    events_parked = serializers.IntegerField()
+    bytes_pending = serializers.IntegerField()
+    bandwidth_bytes_per_sec = serializers.FloatField(source="bandwidth_bytes_per_second")
+
+
+class LagSerializer(Serializer):
+    """Ages of the oldest waiting change over all lanes, in seconds."""
+
+    average = serializers.FloatField(source="average_seconds")
+    max = serializers.FloatField(source="max_seconds")
+    p95 = serializers.FloatField(source="p95_seconds")
+
+
+class ReplicationSerializer(Serializer):
+    """What this node has sent, and what waits."""
+
+    stats = StatsSerializer()
+    lag = LagSerializer()
+    lanes = LaneSerializer(many=True)
+    frontiers = serializers.DictField(
+        child=serializers.IntegerField(),
+        help_text="For each writer, the number up to which this node has applied all its changes.",
+    )
+
+
+class StatusView(APIView):
+    access = Access(read=ANY_LOGIN)
+
+    @operation("cluster_status", answer=StatusSerializer)
+    def get(self, request: Request) -> Data:
+        """Return the state of this node's region."""
+        node = cluster.self_info()
+        return {
+            "cluster_id": cluster_id(),
+            "node_id": node.node_id,
+            "region": settings.RS3GW_REGION,
+            "version": settings.RS3GW_VERSION,
+            "commit": node.commit,
+            "state": node.shown_state.value,
+            "enabled": is_enabled(),
+            "mode": settings.RS3GW_REPLICATION_MODE,
+            "replication_factor": settings.RS3GW_REPLICATION_FACTOR,
+            "health": cluster.health(),
+            "quorum_available": cluster.is_quorum_available(),
+            "quorum_size": cluster.quorum_size(),
+        }
+
+
+class ReplicationView(APIView):
+    access = Access(read=ANY_LOGIN)
+
+    @operation("cluster_replication", answer=ReplicationSerializer)
+    def get(self, request: Request) -> Response:
+        """Return counts, lag and lanes of this node."""
+        statuses = replication.lanes_overview()
+        stats = replication.summarise(statuses)
+        answer = {
+            "stats": stats,
+            "lag": stats.lag,
+            "lanes": [status.lane for status in statuses],
+            "frontiers": replication.frontiers(),
+        }
+        context = {"statuses": {status.lane.pk: status for status in statuses}}
+        return Response(ReplicationSerializer(answer, context=context).data)

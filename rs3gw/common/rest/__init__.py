@@ -1,0 +1,1 @@
+"""What all REST operations build on: access, parsers, errors, paging and OpenAPI."""

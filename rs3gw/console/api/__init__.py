@@ -1,1 +1,0 @@
-"""REST API of the console: cluster state, buckets, jobs and settings."""

@@ -1,0 +1,328 @@
+"""Problems that need a person, the most harmful first, and the headline of the overview.
+
+Harm to data comes before slowness, and what only needs an approval comes last.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from urllib.parse import quote
+
+from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web.buttons import OPEN_NODES, Button, change_link, open_list, retry_parked
+from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
+
+TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
+SLOW_STATES = (
+    LinkState.FAILING,
+    LinkState.HELD,
+    LinkState.BEHIND,
+    LinkState.PAUSED,
+    LinkState.PARTLY_PAUSED,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A problem or a state; `detail` says what to do, and the most useful button comes first."""
+
+    tone: str
+    headline: str
+    detail: str = ""
+    buttons: Sequence[Button] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Signals:
+    """Signs of problems other than those of nodes and links; the defaults mean no problem.
+
+    Attributes:
+        is_refusing: Whether writes are refused because too few nodes answer.
+        idle_since: When the worker last recorded anything, if it is down.
+        pressure: What applications notice of nodes that are behind.
+        degraded: Synchronous buckets that accept writes without a node that is down.
+        differs_from: Node whose index differs from this node's.
+        newcomers: New nodes that wait for approval.
+        late_rule: The rule that misses its RPO target most.
+        parked: Changes that a destination refuses, by destination and cause.
+        refusals: Changes of other regions that this one refuses.
+        tasks: Background tasks that hang, fail or do not run.
+        risks: What other pages warn of.
+    """
+
+    is_refusing: bool = False
+    idle_since: datetime | None = None
+    quarantined: int = 0
+    held_deletes: int = 0
+    conflicts: int = 0
+    conflicts_since: datetime | None = None
+    pressure: str = ""
+    degraded: Sequence[str] = ()
+    differs_from: str = ""
+    newcomers: int = 0
+    wrong_seed: str = ""
+    certificate: str = ""
+    differing_settings: str = ""
+    late_rule: str = ""
+    parked: Sequence[Finding] = ()
+    refusals: Sequence[Finding] = ()
+    tasks: Sequence[Finding] = ()
+    alerts: Sequence[Finding] = ()
+    risks: Sequence[Finding] = ()
+
+
+def list_problems(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+) -> list[Finding]:
+    """Return all problems that need a person, the most harmful first."""
+    findings = [
+        *_of_nodes(nodes, links, signals, now),
+        *signals.parked,
+        *_of_replication(links, signals),
+        *_of_settings(signals),
+        *signals.tasks,
+        *_of_open_questions(signals, now),
+        *signals.refusals,
+        *_of_links(nodes, links),
+        *signals.risks,
+        *signals.alerts,
+    ]
+    return sorted(findings, key=lambda finding: TONES_WORST_FIRST.index(finding.tone))
+
+
+def verdict(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+) -> Finding:
+    """Return the headline of the overview: the worst problem, or that there is none."""
+    for finding in _of_nodes(nodes, links, signals, now):
+        return finding
+    if refusing := [link for link in links if link.parked and not link.node]:
+        return _refused(refusing)
+    problems = list_problems(nodes, links, signals, now)
+    return problems[0] if problems else _no_problem(nodes, links)
+
+
+def _of_nodes(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+) -> Iterator[Finding]:
+    down = [node for node in nodes if not node.is_up and node.counts]
+    if signals.is_refusing:
+        counted = sum(node.counts for node in nodes)
+        yield Finding(
+            "bad",
+            "Too few nodes answer: this node refuses writes",
+            f"{counted - len(down)} of {counted} registered nodes can be reached. Reads still "
+            "work from local data. Start a node that is down, or remove one that is lost.",
+            [OPEN_NODES],
+        )
+    if signals.idle_since is not None:
+        since = since_text(signals.idle_since, now)
+        headline = f"Replication stopped: the worker has been down since {since}"
+        yield Finding("bad", headline, "Start rs3gw worker on this node. Waiting changes are kept.")
+    if evicted := sorted(node.node_id for node in nodes if node.is_evicted):
+        yield Finding(
+            "bad",
+            f"{', '.join(evicted)} was down for too long and must join again",
+            "Other nodes no longer keep changes for it. It joins again by itself when it is "
+            "started. If it is lost, remove it.",
+            [open_list("Open evictions", "replication_eviction")],
+        )
+    if down:
+        yield _nodes_down(down, links, now)
+
+
+def _nodes_down(down: Sequence[NodeFacts], links: Sequence[LinkFacts], now: datetime) -> Finding:
+    first = down[0]
+    names = {node.node_id for node in down}
+    waiting = max((link.waiting for link in links if link.destination in names), default=0)
+    if len(down) == 1:
+        headline = f"{first.node_id} has not answered since {since_text(first.last_seen_at, now)}"
+        tail = f": {waits(waiting, 'change')} for it" if waiting else ""
+        button = Button("Open node", "admin:nodes", query=f"#{quote(first.node_id)}")
+    else:
+        headline = f"{len(down)} nodes do not answer: {', '.join(sorted(names))}"
+        tail = f"; up to {waits(waiting, 'change')} for them" if waiting else ""
+        button = OPEN_NODES
+    detail = "Waiting changes are kept, and sent when the node is back."
+    return Finding("bad", headline + tail, detail, [button])
+
+
+def _of_replication(links: Sequence[LinkFacts], signals: Signals) -> Iterator[Finding]:
+    if signals.held_deletes:
+        yield Finding(
+            "bad",
+            f"{signals.held_deletes:,} deletes from another region wait for your decision",
+            "They exceed the safety limit for deletes. Release them or reject them.",
+            [open_list("Decide", "replication_deletehold", "?state__exact=held")],
+        )
+    yield from (_blocked(link) for link in links if link.blocked)
+    for link in links:
+        if link.node and link.parked:
+            headline = f"{link.destination} refuses {changes(link.parked)} from {link.node}"
+            detail = f"The admin of {link.node} shows the reasons and can send them again."
+            yield Finding("bad", headline, detail, link.buttons)
+    if signals.degraded:
+        more = " and others" if len(signals.degraded) > 3 else ""
+        yield Finding(
+            "bad",
+            "Synchronous buckets accept writes without waiting for a node that is down",
+            f"{', '.join(signals.degraded[:3])}{more}: a new object is on one node only until it "
+            "has been copied.",
+            [OPEN_NODES],
+        )
+
+
+def _of_settings(signals: Signals) -> Iterator[Finding]:
+    if signals.wrong_seed:
+        yield Finding("bad", "A seed node belongs to another cluster", signals.wrong_seed)
+    if signals.certificate:
+        yield Finding("bad", "This node's certificate must be renewed", signals.certificate)
+    if signals.differing_settings:
+        yield Finding(
+            "bad",
+            "Nodes of this region have different settings for confirming writes",
+            f"{signals.differing_settings} Objects written through a node with the weaker "
+            "setting are on fewer disks. Give all nodes the same value and restart them.",
+        )
+    if signals.late_rule:
+        rules = open_list("Open rules", "replication_bucketreplicationconfig")
+        yield Finding("bad", "A rule misses its RPO target", signals.late_rule, [rules])
+
+
+def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
+    if signals.quarantined:
+        yield Finding(
+            "warn",
+            f"{waits(signals.quarantined, 'object')} in quarantine for your decision",
+            "This node still had them after it was down for a long time, and no other node has a "
+            "record of them.",
+            [open_list("Decide", "replication_quarantinedversion")],
+        )
+    if signals.conflicts:
+        age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
+        query = "?state__exact=open&is_standing__exact=1"
+        yield Finding(
+            "warn",
+            f"{waits(signals.conflicts, 'conflict')} for your decision",
+            "Meanwhile every node serves the same version. The oldest is "
+            f"{format_duration(max(0.0, age_seconds))} old.",
+            [open_list("Decide", "storage_conflictrecord", query)],
+        )
+    if signals.differs_from:
+        yield Finding(
+            "warn",
+            f"This node and {signals.differs_from} have different data",
+            "The last comparison lists the keys with the reasons, and can repair them.",
+            [open_list("Open comparisons", "replication_comparison")],
+        )
+    if signals.pressure:
+        yield Finding("warn", "Other nodes are behind", signals.pressure)
+    if signals.newcomers:
+        headline = f"{waits(signals.newcomers, 'new node')} for approval"
+        detail = "Compare the fingerprints, then approve or refuse the node."
+        yield Finding("info", headline, detail, [Button("Decide", "admin:nodes")])
+
+
+def _blocked(link: LinkFacts) -> Finding:
+    query = f"?q={quote(link.destination)}"
+    button = open_list("Open link", "replication_peerlink", query)
+    if link.kind == "region":
+        button = open_list("Update region", "replication_replicationregion", query)
+    headline = f"Nothing is sent to {link.destination} until you act"
+    return Finding("bad", headline, link.blocked, [button])
+
+
+def _refused(links: Sequence[LinkFacts]) -> Finding:
+    parked = sum(link.parked for link in links)
+    return Finding(
+        "bad",
+        f"{changes(parked)} cannot be delivered and {'needs' if parked == 1 else 'need'} you",
+        f"Refused by {', '.join(link.destination for link in links)}.",
+        [retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
+    )
+
+
+def _of_links(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
+    """Yield the worst link to each destination whose trouble no other finding explains."""
+    explained = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
+    explained |= {link.key for link in links if link.blocked or link.is_region_paused}
+    slow = [
+        link for link in links if link.state in SLOW_STATES and (link.waiting or not link.parked)
+    ]
+    for link in sorted(slow, key=lambda link: (SLOW_STATES.index(link.state), -link.lag_seconds)):
+        if link.key in explained:
+            continue
+        explained.add(link.key)
+        finding = _slow_link(link)
+        if link.node:
+            detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
+            finding = replace(finding, detail=detail, buttons=link.buttons)
+        yield finding
+
+
+def _slow_link(link: LinkFacts) -> Finding:
+    name, waiting = link.destination, changes(link.waiting)
+    size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
+    show = open_list("Show link", "replication_lane", f"?q={quote(name)}")
+    if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
+        backlog = f"{waiting}{size} waiting" if link.waiting else "no changes are waiting yet"
+        headline = f"The link to {name} is {str(link.state).lower()}: {backlog}"
+        detail = (
+            f"{link.pause or ''} No change is lost: resume the link to send the waiting changes."
+        )
+        return Finding("info", headline, detail.lstrip(), [link.resume_button, show])
+    if link.state is LinkState.HELD:
+        headline = f"The link to {name} waits for your decision: {waiting} behind it"
+        return Finding("warn", headline, link.error, [link.resume_button, show])
+    headline = f"{name} is {format_duration(link.lag_seconds)} behind: {waiting}{size} waiting"
+    if link.state is LinkState.FAILING:
+        retry = change_link("Try now", "retry", *link.key)
+        return Finding("bad", headline, f"Last attempt: {link.error}", [retry, show])
+    lift = Button(
+        "Lift limit for 1 hour",
+        "admin:limit",
+        args=("lift",),
+        field="limit",
+        value=link.limit_name,
+        permission="replication.change_bandwidthlimit",
+    )
+    return Finding("warn", headline, _time_left(link), [lift, show] if link.is_at_limit else [show])
+
+
+def _time_left(link: LinkFacts) -> str:
+    if link.rate_bytes_per_second <= 0 or not link.waiting_bytes:
+        return ""
+    left = format_duration(link.waiting_bytes / link.rate_bytes_per_second)
+    if link.is_at_limit:
+        limit = format_rate(link.limit_bytes_per_second)
+        return f"The bandwidth limit of {limit} slows it down: about {left} left."
+    return f"About {left} left at the current rate."
+
+
+def _no_problem(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
+    if not links:
+        detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
+        return Finding("ok", "This is a standalone node", detail)
+    if waiting := max(link.waiting for link in links):
+        return Finding("ok", f"{changes(waiting)} on the way, none late")
+    where = "every node"
+    if any(link.kind == "region" for link in links):
+        where = "every node and region" if len(nodes) > 1 else "every region"
+    return Finding("ok", f"Everything written here has reached {where}")
+
+
+def since_text(moment: datetime | None, now: datetime) -> str:
+    """Return a past moment as `14:02 UTC`, with its date if it is 20 hours ago or more."""
+    if moment is None:
+        return "it was first configured"
+    day = "" if now - moment < timedelta(hours=20) else f"{moment:%d %B }"
+    return f"{day}{moment:%H:%M} UTC"
+
+
+def changes(count: int) -> str:
+    return f"{count:,} change" + ("" if count == 1 else "s")
+
+
+def waits(count: int, noun: str) -> str:
+    """Return a text such as `1 change waits` or `2,300 changes wait`."""
+    return f"1 {noun} waits" if count == 1 else f"{count:,} {noun}s wait"

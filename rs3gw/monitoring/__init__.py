@@ -1,0 +1,1 @@
+"""Health checks, metrics, and the states of nodes, links and tasks."""

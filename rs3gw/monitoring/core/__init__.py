@@ -1,0 +1,1 @@
+"""States of nodes and links as plain values."""

@@ -1,0 +1,146 @@
+"""States of links and nodes, as the overview shows them."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+from replication.core.pause import Pause
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.buttons import Button, change_link, resume_regions
+
+LAG_TARGET_SECONDS = 15.0
+# A link that uses this share of its bandwidth limit counts as slowed down by it.
+AT_LIMIT_SHARE = 0.8
+
+
+class LinkState(StrEnum):
+    ON_TIME = "On time"
+    COPYING = "Copying"
+    BEHIND = "Behind"
+    FAILING = "Failing"
+    PAUSED = "Paused"
+    PARTLY_PAUSED = "Partly paused"
+    HELD = "Held"
+
+
+LINK_TONES = {
+    LinkState.ON_TIME: "ok",
+    LinkState.COPYING: "ok",
+    LinkState.BEHIND: "warn",
+    LinkState.FAILING: "bad",
+    LinkState.PAUSED: "info",
+    LinkState.PARTLY_PAUSED: "info",
+    LinkState.HELD: "warn",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LinkFacts:
+    """The state of one link.
+
+    Attributes:
+        kind: `member` or `region`.
+        blocked: Why nothing is sent until somebody acts; "" if nothing prevents it.
+        waiting: Changes that have not arrived, without refused ones.
+        lag_seconds: Age of the oldest of them; 0 if none waits.
+        parked: Changes that the destination refused.
+        pause: Who paused it and why; `is_region_paused` says whether for all nodes.
+        error: Why the last attempt failed; "" if it succeeded.
+        limit_name: Scope and name of the tightest bandwidth limit; "" for none.
+        p50_seconds: Half of the changes of the last minute arrived faster.
+        node: The other node that the link belongs to; "" for this node.
+    """
+
+    destination: str
+    kind: str
+    blocked: str = ""
+    waiting: int = 0
+    waiting_bytes: int = 0
+    lag_seconds: float = 0.0
+    rate_bytes_per_second: float = 0.0
+    parked: int = 0
+    lanes: int = 1
+    lanes_paused: int = 0
+    lanes_held: int = 0
+    pause: Pause | None = None
+    is_region_paused: bool = False
+    error: str = ""
+    last_success_at: datetime | None = None
+    target_seconds: float = LAG_TARGET_SECONDS
+    limit_name: str = ""
+    limit_bytes_per_second: int = 0
+    p50_seconds: float | None = None
+    p95_seconds: float | None = None
+    node: str = ""
+    node_url: str = ""
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.kind, self.destination
+
+    @property
+    def is_at_limit(self) -> bool:
+        """Return whether a bandwidth limit makes the link slow."""
+        limit = self.limit_bytes_per_second
+        return bool(limit) and self.rate_bytes_per_second >= AT_LIMIT_SHARE * limit
+
+    @property
+    def state(self) -> LinkState:
+        if self.is_region_paused:
+            return LinkState.PAUSED
+        if self.lanes_paused:
+            is_every_lane = self.lanes_paused == self.lanes
+            return LinkState.PAUSED if is_every_lane else LinkState.PARTLY_PAUSED
+        if self.lanes_held:
+            return LinkState.HELD
+        if self.error and self.waiting:
+            return LinkState.FAILING
+        if self.lag_seconds > self.target_seconds:
+            return LinkState.BEHIND
+        return LinkState.COPYING if self.waiting else LinkState.ON_TIME
+
+    @property
+    def tone(self) -> str:
+        return LINK_TONES[self.state]
+
+    @property
+    def buttons(self) -> list[Button]:
+        """Return what an operator can do; a link of another node is changed in its admin."""
+        if self.node and not self.is_region_paused:
+            return [Button(f"Open {self.node}", url=self.node_url)] if self.node_url else []
+        if self.lanes_paused or self.is_region_paused:
+            return [self.resume_button]
+        pause = change_link("Pause", "pause", *self.key)
+        return [change_link("Try now", "retry", *self.key), pause] if self.error else [pause]
+
+    @property
+    def resume_button(self) -> Button:
+        if self.is_region_paused:
+            return resume_regions(self.destination)
+        return change_link("Resume", "resume", *self.key)
+
+    @property
+    def lag_text(self) -> str:
+        return format_duration(self.lag_seconds) if self.waiting else "–"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeFacts:
+    """The state of one node of this region.
+
+    Attributes:
+        counts: Whether it counts for a majority.
+        is_evicted: Whether it was down for too long and must join again.
+    """
+
+    node_id: str
+    state: str
+    tone: str
+    is_self: bool = False
+    is_up: bool = True
+    is_evicted: bool = False
+    counts: bool = True
+    last_seen_at: datetime | None = None
+    address: str = ""
+    version: str = ""
+    admin_url: str = ""

@@ -1,0 +1,133 @@
+"""States of links and nodes, as pages and metrics show them."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from itertools import groupby
+
+from cluster.core.node import Liveness, NodeInfo, NodeState
+from replication.core.pause import Pause
+from replication.log.core.link_report_format import LinkStatus, ReportedLink
+from replication.log.status import failures
+from replication.log.status import selectors as replication
+from replication.log.status.link_reports import LinkReport
+from replication.regions.pauses import region_pauses
+from rs3gw.common.build_info import release
+from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
+
+NODE_TONES = {
+    NodeState.STARTING: "info",
+    NodeState.JOINING: "info",
+    NodeState.ACTIVE: "ok",
+    NodeState.LEAVING: "warn",
+    NodeState.FAILED: "bad",
+}
+
+
+# A failing link is still tried until its circuit breaker opens.
+STILL_TRIED = failures.BlockedLink(why="it does not answer", blocked="")
+
+
+def link_facts(
+    statuses: Sequence[replication.LaneStatus], reported: Sequence[LinkFacts] = ()
+) -> list[LinkFacts]:
+    """Return the links of this node, then `reported`. A link is all lanes to one destination."""
+
+    def link_of(status: replication.LaneStatus) -> tuple[str, str]:
+        return status.lane.destination_kind, status.lane.destination
+
+    ordered = sorted(statuses, key=link_of)
+    blocked, paused = failures.blocked_links(), region_pauses.current()
+    links = [
+        _link(*key, list(group), blocked.get(key, STILL_TRIED))
+        for key, group in groupby(ordered, key=link_of)
+    ]
+    return [
+        replace(link, pause=pause, is_region_paused=True)
+        if link.kind == "region" and (pause := paused.get(link.destination))
+        else link
+        for link in (*links, *reported)
+    ]
+
+
+def _link(
+    kind: str, destination: str, group: list[replication.LaneStatus], cause: failures.BlockedLink
+) -> LinkFacts:
+    sums = replication.summarise(group)
+    lanes = [status.lane for status in group]
+    failing = [lane for lane in lanes if lane.attempts and lane.last_error]
+    held = [lane for lane in lanes if lane.state in ("held", "resync")]
+    paused = [lane for lane in lanes if lane.state == "paused"]
+    successes = [lane.last_success_at for lane in lanes if lane.last_success_at is not None]
+    return LinkFacts(
+        destination=destination,
+        kind=str(kind),
+        waiting=sums.events_pending,
+        waiting_bytes=sums.bytes_pending,
+        lag_seconds=max(status.lag_seconds for status in group),
+        rate_bytes_per_second=sums.bandwidth_bytes_per_second,
+        parked=sums.events_parked,
+        lanes=len(lanes),
+        lanes_paused=len(paused),
+        pause=Pause.from_json(paused[0].pause) if paused else None,
+        lanes_held=len(held),
+        error=held[0].last_error if held else cause.why if failing else "",
+        last_success_at=max(successes, default=None),
+        blocked=cause.blocked,
+    )
+
+
+def reported_links(reports: Sequence[LinkReport], nodes: Sequence[NodeFacts]) -> list[LinkFacts]:
+    """Return the links of this region's other nodes, as those nodes reported them."""
+    urls = {node.node_id: node.admin_url for node in nodes if not node.is_self and node.is_up}
+    return [
+        replace(facts_of(reported), node=report.name, node_url=urls[report.name])
+        for report in reports
+        if report.kind == "member" and report.name in urls
+        for reported in report.links
+    ]
+
+
+def facts_of(reported: ReportedLink) -> LinkFacts:
+    """Return a link that another node or region reported."""
+    is_stuck = reported.way in (LinkStatus.HELD, LinkStatus.FAILS)
+    return LinkFacts(
+        destination=reported.destination,
+        kind=reported.kind,
+        waiting=reported.waiting,
+        waiting_bytes=reported.waiting_bytes,
+        lag_seconds=reported.lag_seconds,
+        rate_bytes_per_second=reported.rate_bytes_per_second,
+        parked=reported.parked,
+        lanes_paused=int(reported.way is LinkStatus.PAUSED),
+        lanes_held=int(reported.way is LinkStatus.HELD),
+        error=(reported.problem or "The link is failing. The admin of its region shows why.")
+        if is_stuck
+        else "",
+    )
+
+
+def node_facts(members: Sequence[NodeInfo], *, evicted: Collection[str] = ()) -> list[NodeFacts]:
+    """Return the state of each node of this region, this one first."""
+    nodes = [_node(node, is_evicted=node.node_id in evicted) for node in members]
+    return sorted(nodes, key=lambda node: (not node.is_self, node.node_id))
+
+
+def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
+    state, tone = node.state_label.capitalize(), NODE_TONES[node.shown_state]
+    if node.liveness == Liveness.SUSPECT:
+        state, tone = f"{state}, not seen recently", "warn"
+    if is_evicted:
+        state, tone = f"{state}, evicted", "bad"
+    return NodeFacts(
+        node_id=node.node_id,
+        state=state,
+        tone=tone,
+        is_self=node.is_self,
+        is_up=node.state != NodeState.FAILED,
+        is_evicted=is_evicted,
+        counts=node.is_member,
+        last_seen_at=node.last_seen,
+        address=node.address,
+        version=release(node.version, node.commit),
+        admin_url=node.admin_url,
+    )

@@ -1,0 +1,362 @@
+"""The Prometheus metrics. Values that must be right across processes come from the database."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from prometheus_client import generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from cluster import certificates
+from cluster import selectors as cluster
+from cluster.services import disk_space
+from replication.log.status import failures, rpo_targets
+from replication.log.status import selectors as replication
+from replication.log.writes import member_backlog
+from replication.models import StorageClass
+from replication.regions.failover import drills
+from replication.repair.healing import body_health
+from rs3gw.alerts.measuring import failing_channels
+from rs3gw.common import confirmation
+from rs3gw.monitoring import process_metrics, task_metrics
+from rs3gw.monitoring.link_and_node_states import link_facts
+from rs3gw.notifications import status as notifications
+from rs3gw.storage import quota_usage
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+from rs3gw.storage.selectors import SERVED_STATES, largest_buckets
+
+CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+# Higher values are worse.
+BREAKER_VALUES = {"closed": 0.0, "half_open": 1.0, "open": 2.0}
+BUCKETS_NAMED_MAX = 1000
+DEFAULT_STRATEGY = "last_write_wins"
+LIVENESS_VALUES = {"alive": 1.0, "suspect": 0.5, "failed": 0.0}
+
+
+class NodeCollector(Collector):
+    def collect(self) -> Iterator[Metric]:
+        statuses = replication.lanes_overview()
+        yield from _cluster()
+        yield from _peers()
+        yield from _replication(replication.summarise(statuses))
+        yield from _links(statuses)
+        yield from _conflicts()
+        yield from _upkeep(statuses)
+        yield from _healing()
+        yield from _storage_classes()
+        yield from _flow()
+        yield from _buckets()
+        yield from _quotas()
+        yield from notifications.metrics()
+        yield from task_metrics.collect()
+        yield from process_metrics.collect()
+
+
+def page() -> bytes:
+    """Return the metrics from the database, then those of the web processes."""
+    return generate_latest(NodeCollector())
+
+
+def _gauge(name: str, text: str, value: float) -> Metric:
+    return GaugeMetricFamily(name, text, value=value)
+
+
+def _gauges(name: str, text: str, *labels: str) -> GaugeMetricFamily:
+    """Return a family without values: `add_metric` adds one for each set of labels."""
+    return GaugeMetricFamily(name, text, labels=labels)
+
+
+def _counter(name: str, text: str, value: float) -> Metric:
+    return CounterMetricFamily(name, text, value=value)
+
+
+def _counters(name: str, text: str, *labels: str) -> CounterMetricFamily:
+    return CounterMetricFamily(name, text, labels=labels)
+
+
+def _buckets() -> Iterator[Metric]:
+    served = Bucket.objects.filter(state__in=SERVED_STATES).count()
+    yield _gauge("rs3gw_buckets", "Buckets that are served.", served)
+    objects = _gauges("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
+    size = _gauges("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
+    for usage in largest_buckets(BUCKETS_NAMED_MAX):
+        objects.add_metric([usage.bucket.name], usage.object_count)
+        size.add_metric([usage.bucket.name], usage.size_bytes)
+    yield from (objects, size)
+
+
+def _quotas() -> Iterator[Metric]:
+    labels = ["kind", "name"]
+    size = _gauges("rs3gw_quota_bytes", "Quota in bytes.", *labels)
+    objects = _gauges("rs3gw_quota_objects", "Quota in objects.", *labels)
+    used = _gauges("rs3gw_quota_used_ratio", "Used part of the quota.", *labels)
+    for usage in quota_usage.all_quotas():
+        owner = [usage.kind, usage.name]
+        if usage.quota.size_bytes:
+            size.add_metric(owner, usage.quota.size_bytes)
+        if usage.quota.objects:
+            objects.add_metric(owner, usage.quota.objects)
+        used.add_metric(owner, usage.used_ratio)
+    yield from (size, objects, used)
+
+
+def _peers() -> Iterator[Metric]:
+    liveness = _gauges("rs3gw_cluster_peer_heard", "1 alive, 0.5 suspect, 0 failed.", "node")
+    reached = _gauges(
+        "rs3gw_cluster_peer_reached", "1 when the last heartbeat was answered.", "node"
+    )
+    seconds = _gauges(
+        "rs3gw_cluster_peer_round_trip_seconds", "Time of the last heartbeat.", "node"
+    )
+    for row in cluster.peer_views():
+        liveness.add_metric([row.node_id], LIVENESS_VALUES[row.liveness])
+        reached.add_metric([row.node_id], float(row.reaches))
+        seconds.add_metric([row.node_id], row.rtt_ms / 1000)
+    yield from (liveness, reached, seconds)
+
+
+def _cluster() -> Iterator[Metric]:
+    yield _gauge(
+        "rs3gw_disk_used_ratio",
+        "How full the disk of the data directory is, from 0 to 1.",
+        disk_space.used_share(*disk_space.measure()),
+    )
+    yield _gauge(
+        "rs3gw_node_unconfirmed",
+        "1 while this node was restored or copied and is not confirmed.",
+        float(not confirmation.is_confirmed()),
+    )
+    nodes = _gauges("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
+    for state, count in cluster.node_counts().items():
+        nodes.add_metric([state], count)
+    yield nodes
+    yield _gauge(
+        "rs3gw_cluster_quorum_available",
+        "1 when enough nodes can be reached for a quorum write.",
+        float(cluster.is_quorum_available()),
+    )
+    yield _gauge(
+        "rs3gw_cluster_certificate_expiry_seconds",
+        "When this node's certificate for the cluster port expires, as Unix time; 0 without one.",
+        certificates.expiry_seconds(),
+    )
+    yield _gauge(
+        "rs3gw_cluster_quorum_size", "Nodes that count for a majority.", cluster.quorum_size()
+    )
+
+
+def _replication(stats: replication.ReplicationStats) -> Iterator[Metric]:
+    yield _counter(
+        "rs3gw_replication_events", "Events delivered to a node or region.", stats.events_replicated
+    )
+    yield _gauge(
+        "rs3gw_replication_lag_seconds",
+        "Age of the oldest change that has not arrived, over all lanes.",
+        stats.lag.max_seconds,
+    )
+    yield _gauge(
+        "rs3gw_replication_lag_average_seconds",
+        "Mean age over all lanes.",
+        stats.lag.average_seconds,
+    )
+    yield _gauge(
+        "rs3gw_replication_lag_p95_seconds",
+        "Age that 95 % of the lanes do not exceed.",
+        stats.lag.p95_seconds,
+    )
+    yield _gauge(
+        "rs3gw_replication_bandwidth_bytes_per_sec",
+        "Bytes per second that all lanes copy now.",
+        stats.bandwidth_bytes_per_second,
+    )
+    yield _counter(
+        "rs3gw_replication_bytes", "Bytes delivered by all lanes.", replication.delivered_bytes()
+    )
+    yield _gauge(
+        "rs3gw_replication_pending_bytes", "Bytes waiting to be sent.", stats.bytes_pending
+    )
+
+
+def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
+    labels = ["kind", "destination"]
+    pending = _gauges("rs3gw_replication_events_pending", "Events that have not arrived.", *labels)
+    parked = _gauges(
+        "rs3gw_replication_events_parked", "Parked events that need an operator.", *labels
+    )
+    lag = _gauges("rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", *labels)
+    paused = _gauges(
+        "rs3gw_replication_link_paused", "1 when a lane of the link is paused.", *labels
+    )
+    rate = _gauges(
+        "rs3gw_replication_link_bytes_per_second",
+        "Bytes per second that the link copies now.",
+        *labels,
+    )
+    throttled = _counters(
+        "rs3gw_replication_throttled_seconds",
+        "Time that transfers waited for bandwidth limits.",
+        *labels,
+    )
+    waited: defaultdict[tuple[str, str], float] = defaultdict(float)
+    for status in statuses:
+        lane = status.lane
+        waited[lane.destination_kind, lane.destination] += lane.throttled_seconds
+    for link in link_facts(statuses):
+        rate.add_metric(link.key, link.rate_bytes_per_second)
+        throttled.add_metric(link.key, waited[link.key])
+        pending.add_metric(link.key, link.waiting)
+        parked.add_metric(link.key, link.parked)
+        lag.add_metric(link.key, link.lag_seconds)
+        paused.add_metric(link.key, link.lanes_paused > 0 or link.is_region_paused)
+    yield from (pending, parked, lag, paused, rate, throttled)
+
+
+def _failover() -> Iterator[Metric]:
+    held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
+    yield _gauge("rs3gw_buckets_held", "Buckets whose main site is another region.", held.count())
+    failed = _gauges("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
+    rpo = _gauges("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
+    rto = _gauges("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")
+    for region, drill in drills.latest().items():
+        failed.add_metric([region], float(drill.state == drills.FAILED))
+        if drill.rpo_seconds is not None and drill.rto_seconds is not None:
+            rpo.add_metric([region], drill.rpo_seconds)
+            rto.add_metric([region], drill.rto_seconds)
+    yield from (failed, rpo, rto)
+
+
+def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
+    yield _gauge(
+        "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted())
+    )
+    yield _gauge(
+        "rs3gw_alert_channels_failing",
+        "Channels to which alerts cannot be sent.",
+        len(failing_channels()),
+    )
+    yield _gauge(
+        "rs3gw_quarantined_objects",
+        "Objects in quarantine that wait for a decision.",
+        failures.quarantined(),
+    )
+    yield from _failover()
+    yield _gauge(
+        "rs3gw_held_deletes",
+        "Deletes of other regions that wait for a decision.",
+        failures.held_deletes(),
+    )
+    yield _gauge(
+        "rs3gw_replication_targets_missed",
+        "Rules for which a change has waited for longer than their RPO target.",
+        len(rpo_targets.missed()),
+    )
+    yield _gauge(
+        "rs3gw_replication_lanes_resync",
+        "Lanes to regions that need a new copy.",
+        sum(status.lane.state == "resync" for status in statuses),
+    )
+    yield _gauge(
+        "rs3gw_tombstones",
+        "Records of deletes that are still kept.",
+        ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).count(),
+    )
+    yield _gauge(
+        "rs3gw_tombstones_held",
+        "1 when records of deletes cannot be cleaned up now.",
+        float(bool(failures.why_deletes_are_kept())),
+    )
+    removed = _counters("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
+    for kind, total in sorted(failures.removed_counts().items()):
+        removed.add_metric([kind], total)
+    yield removed
+
+
+def _conflicts() -> Iterator[Metric]:
+    counts = replication.conflict_counts() or {DEFAULT_STRATEGY: (0, 0, 0)}
+    detected = _counters("rs3gw_conflicts", "Conflicts detected on this node.", "strategy")
+    for strategy, (count, _, _) in sorted(counts.items()):
+        detected.add_metric([strategy], count)
+    yield detected
+    yield _gauge(
+        "rs3gw_conflicts_open",
+        "Conflicts that wait for a decision.",
+        failures.open_conflicts().count,
+    )
+    resolved = sum(done for _, done, _ in counts.values())
+    yield _counter("rs3gw_conflicts_resolved", "Conflicts that were resolved.", resolved)
+    errors = sum(failed for _, _, failed in counts.values())
+    yield _counter("rs3gw_conflict_resolver_errors", "Resolvers that failed.", errors)
+
+
+def _flow() -> Iterator[Metric]:
+    text = "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures."
+    states = _gauges("rs3gw_breaker_state", text, "kind", "destination", "traffic")
+    for link, state in sorted(failures.breaker_states().items()):
+        states.add_metric(list(link), BREAKER_VALUES[state])
+    yield states
+    waiting = member_backlog.current()
+    yield _gauge(
+        "rs3gw_backlog_age_seconds",
+        "Age of the oldest change that another node of the region lacks.",
+        waiting.age_seconds,
+    )
+    yield _gauge(
+        "rs3gw_backlog_events", "Changes that the member furthest behind lacks.", waiting.events
+    )
+
+
+def _healing() -> Iterator[Metric]:
+    state = body_health.summary()
+    missing = state.missing
+    yield _gauge("rs3gw_healing_missing_bodies", "Bodies to be fetched.", missing.bodies)
+    yield _gauge(
+        "rs3gw_healing_missing_bytes", "Bytes of the bodies to be fetched.", missing.size_bytes
+    )
+    yield _gauge("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", state.lost)
+    yield _gauge(
+        "rs3gw_healing_suspect_bodies",
+        "Bodies that wait for a checksum test.",
+        state.suspects,
+    )
+    yield _gauge("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", state.damaged)
+    yield _gauge(
+        "rs3gw_damaged_entries",
+        "Damaged entries of the index without a readable copy here.",
+        state.damaged_entries,
+    )
+    yield _gauge(
+        "rs3gw_placement_violations",
+        "Placement requirements that cannot be met.",
+        len(state.violations),
+    )
+    yield _gauge(
+        "rs3gw_placement_rebuild_withheld",
+        "1 when copies of failed nodes are not rebuilt because this node may be cut off.",
+        bool(state.withheld),
+    )
+    yield _gauge(
+        "rs3gw_scrub_finished_timestamp_seconds",
+        "When the last full scrub ended, 0 before the first.",
+        body_health.last_scrub_at(),
+    )
+    jobs = _gauges("rs3gw_healing_jobs", "Open jobs.", "kind", "state")
+    for kind_and_state, count in body_health.open_job_counts().items():
+        jobs.add_metric(kind_and_state, count)
+    bodies = _counters("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
+    size_bytes = _counters("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
+    for name, load in body_health.counts().items():
+        bodies.add_metric([name], load.bodies)
+        size_bytes.add_metric([name], load.size_bytes)
+    yield from (jobs, bodies, size_bytes)
+
+
+def _storage_classes() -> Iterator[Metric]:
+    size = _counters(
+        "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", "name", "what"
+    )
+    failing = _gauges("rs3gw_storage_class_failing", "1 while moving or deleting fails.", "name")
+    for name, tier in {tier.name: tier for tier in StorageClass.objects.reverse()}.items():
+        failing.add_metric([name], bool(tier.problem))
+        for what in ("moved", "read", "freed"):
+            size.add_metric([name, what], getattr(tier, f"{what}_bytes"))
+    yield from (size, failing)

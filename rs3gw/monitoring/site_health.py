@@ -1,0 +1,112 @@
+"""Whether this region can serve a bucket: for load balancers and DNS, and with reasons by REST."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_safe
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from replication.log.errors import WriteRefused
+from replication.log.writes import bucket_consistency
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.sync_status import freshness
+from rs3gw.common import confirmation
+from rs3gw.common.cache import cached
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import operation, serializer_of
+from rs3gw.monitoring.health_checks import why_not_ready
+from rs3gw.storage import disk_reserve, selectors
+from rs3gw.storage.models import Bucket
+
+REQUIREMENTS = frozenset({"fresh", "writable"})
+
+
+@dataclass(frozen=True, slots=True)
+class BucketHealth:
+    """Whether a bucket is fresh and writable in this region, and why not."""
+
+    bucket: str
+    is_fresh: bool
+    is_writable: bool
+    reasons: list[str]
+    sources: list[freshness.SourceLag]
+
+
+@dataclass(frozen=True, slots=True)
+class SiteHealth:
+    """The health of each bucket of this region."""
+
+    region: str
+    buckets: list[BucketHealth]
+
+
+def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
+    lags = freshness.of_buckets(bucket.name for bucket in buckets)
+    full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
+    # It does not hear of a fail-over, so load balancers must not send it writes.
+    unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]
+    healths = []
+    for bucket in buckets:
+        sources = lags[bucket.name]
+        stale = [_why_stale(source) for source in sources if not source.is_fresh]
+        closed = unconfirmed or full or _why_closed(bucket)
+        healths.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
+    return healths
+
+
+def _why_stale(source: freshness.SourceLag) -> str:
+    if source.lag_seconds is None:
+        return f"{source.region} has not confirmed that everything has arrived."
+    return f"The last {source.lag_seconds:.0f} s of changes in {source.region} may be missing."
+
+
+def _why_closed(bucket: Bucket) -> list[str]:
+    try:
+        bucket_consistency.preflight(bucket)
+    except WriteRefused as error:
+        return [error.message.partition(" Nothing was stored")[0]]
+    return []
+
+
+@cached
+def _fulfilled(name: str) -> dict[str, bool] | None:
+    """Return which requirements a bucket meets, or all buckets for ""; None if it is not here."""
+    bucket = selectors.find_bucket(name)
+    if name and bucket is None:
+        return None
+    buckets = [bucket] if bucket else selectors.list_buckets()
+    # A drill holds the writes to its own bucket, which must not move any clients.
+    healths = _health_of([one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)])
+    return {
+        "fresh": all(one.is_fresh for one in healths),
+        "writable": all(one.is_writable for one in healths),
+    }
+
+
+@never_cache
+@require_safe
+def check(request: HttpRequest, name: str = "") -> HttpResponse:
+    """Answer 200 or 503. Anybody may ask, so the answer has no reasons and no numbers."""
+    required = {one for text in request.GET.getlist("require") for one in text.split(",")}
+    if required - REQUIREMENTS or request.GET.keys() - {"require"}:
+        status, text = 400, "Use require=fresh, require=writable or require=fresh,writable."
+    else:
+        met = None if why_not_ready() else _fulfilled(name)
+        is_ok = met is not None and all(met[one] for one in required)
+        status, text = (200, "ok") if is_ok else (503, "unavailable")
+    return HttpResponse(
+        text, "text/plain", status, headers={"x-rs3gw-region": settings.RS3GW_REGION}
+    )
+
+
+class SiteHealthView(APIView):
+    access = Access(read=ANY_LOGIN)
+
+    @operation("cluster_bucket_health", answer=serializer_of(SiteHealth))
+    def get(self, request: Request) -> SiteHealth:
+        """Return whether each bucket is fresh and writable in this region, and why not."""
+        return SiteHealth(settings.RS3GW_REGION, _health_of(selectors.list_buckets()))

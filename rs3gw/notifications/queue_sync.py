@@ -1,0 +1,167 @@
+"""What members exchange about a target: which one sends, what is done, and what waits."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import NamedTuple, TypedDict
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from cluster.core.node import Liveness, NodeInfo
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call_many, json_of, start_calls
+from cluster.services import LeaveProgress
+from replication.log.errors import ControlError
+from replication.log.status import selectors as log
+from replication.models import MemberFrontier
+from rs3gw.common import clock, process_state
+from rs3gw.notifications import queue
+from rs3gw.notifications.core.event_messages import Facts
+from rs3gw.notifications.models import Notification, NotificationTarget
+from rs3gw.notifications.queue import Item
+from rs3gw.storage import commit
+
+# How long each round waits for a member that has been silent for longer than the heartbeat timeout.
+SILENT_WAIT_SECONDS = 0.1
+_silent_since: dict[str, float] = process_state.resettable({})
+_Row = tuple[int, str, int, str, str]
+
+
+class QueueRequest(TypedDict):
+    target: str
+    done: Mapping[str, queue.Ranges]
+    items: Sequence[_Row]
+
+
+class QueueAnswer(TypedDict):
+    sending: bool
+    head: Sequence[_Row]
+    done: Mapping[str, queue.Ranges]
+
+
+QUEUE = Endpoint(
+    "POST",
+    "/_cluster/notifications",
+    request=json_of(QueueRequest),
+    answer=json_of(QueueAnswer),
+    timeout_seconds=5.0,
+)
+
+
+class RegionQueue(NamedTuple):
+    """The queue of a target on all nodes that answer.
+
+    Attributes:
+        head: The oldest notifications that are not done, in order.
+        senders: The other nodes that send to the target, or are about to.
+        is_complete: False while it is worth waiting for a node that did not answer.
+        missing_on: For items of `head`, the members that are up and lack their change, if any.
+    """
+
+    head: list[Item]
+    senders: list[str]
+    is_complete: bool
+    missing_on: Mapping[Item, list[str]]
+
+
+@serve(QUEUE)
+def answer(caller: Caller, request: QueueRequest) -> QueueAnswer:
+    """Merge a member's state of a queue, and answer with this node's."""
+    name = request["target"]
+    if items := [Item(*row) for row in request["items"]]:
+        commit.run(partial(queue.add, name, items))
+    # Read first: a sender saves what it has done before it gives up its lease.
+    leased = NotificationTarget.objects.filter(name=name, sending_until__gt=clock.now())
+    is_sending = leased.exists()
+    queue.merge(name, [request["done"]])
+    return {"sending": is_sending, "head": queue.head(name), "done": queue.done(name)}
+
+
+def exchange(
+    target: str, *, asks_failed: bool = False, waits_for_silent: bool = True
+) -> RegionQueue:
+    """Exchange with the members what is done, and merge the heads of all queues.
+
+    Args:
+        waits_for_silent: Give the whole timeout even to members that have long been silent.
+    """
+    nodes = [node for node in cluster.peers() if node.liveness != Liveness.FAILED]
+    answers = _ask(
+        cluster.peers() if asks_failed else nodes, target, waits_for_silent=waits_for_silent
+    )
+    done = queue.merge(target, [one["done"] for one in answers.values()])
+    heads = {name: {Item(*row) for row in one["head"]} for name, one in answers.items()}
+    heads[cluster.self_info().node_id] = set(queue.head(target))
+    # Cut first: a node may have more items that belong before the later ones.
+    head = [
+        item
+        for item in sorted(set[Item]().union(*heads.values()))[: queue.HEAD_ROWS]
+        if item.stream not in done or not done[item.stream].contains(item.number)
+    ]
+    for node in nodes:
+        if node.node_id not in answers:
+            _silent_since.setdefault(node.node_id, clock.monotonic())
+    for node_id in answers:
+        _silent_since.pop(node_id, None)
+    is_complete = all(node.node_id in answers or _is_long_silent(node) for node in nodes)
+    senders = [name for name in answers if answers[name]["sending"]]
+    return RegionQueue(head, senders, is_complete, _missing_on(head, heads))
+
+
+def _ask(
+    nodes: Sequence[NodeInfo], target: str, *, waits_for_silent: bool
+) -> dict[str, QueueAnswer]:
+    request: QueueRequest = {"target": target, "done": queue.done(target), "items": []}
+    silent = [node for node in nodes if not waits_for_silent and _is_long_silent(node)]
+    pending = start_calls(QUEUE, [(node, request) for node in silent])
+    answers = call_many([node for node in nodes if node not in silent], QUEUE, request).answers
+    return answers | pending.wait(seconds_max=SILENT_WAIT_SECONDS).answers
+
+
+def _is_long_silent(node: NodeInfo) -> bool:
+    now = clock.monotonic()
+    silent_seconds = now - _silent_since.get(node.node_id, now)
+    return bool(silent_seconds > settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS)
+
+
+def _missing_on(head: Sequence[Item], heads: Mapping[str, set[Item]]) -> dict[Item, list[str]]:
+    """Return the members that are up and lack the change of an item.
+
+    A member queues an item in the transaction that applies its change, so its own head is the
+    proof. If it got the change in another way, such as by joining, its reported progress shows it.
+    """
+    missing: dict[Item, list[str]] = {}
+    for node in cluster.registered():
+        has = heads.get(node.node_id, set())
+        absent = [one for one in head if one not in has and not one.stream.endswith(queue.READS)]
+        if absent and (node.is_routable or node.node_id in heads):
+            frontiers = _frontiers_of(node)
+            for item in absent:
+                facts = Facts.from_text(item.facts)
+                if not 0 < facts.seq <= frontiers.get(facts.actor, 0):
+                    missing.setdefault(item, []).append(node.node_id)
+    return missing
+
+
+def _frontiers_of(node: NodeInfo) -> Mapping[int, int]:
+    """Return the number up to which a member is known to have each writer's changes."""
+    if node.is_self:
+        return log.frontiers()
+    row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
+    return {int(actor): seq for actor, seq in row.frontiers.items()} if row else {}
+
+
+def hand_over(progress: LeaveProgress) -> None:
+    """Copy the queues to the members before this node leaves: newer members lack older items."""
+    total, count = Notification.objects.count(), 0
+    for target in NotificationTarget.objects.all() if cluster.registered_peers() else ():
+        name = target.name
+        rows, last = queue.waiting(name).order_by("pk").values_list("pk", *Item._fields), 0
+        while page := list(rows.filter(pk__gt=last)[: queue.HEAD_ROWS]):
+            progress.report("handing over waiting notifications", min(count, total), total)
+            nodes = [node for node in cluster.routable() if not node.is_self]
+            items = [Item(*row[1:]) for row in page]
+            request: QueueRequest = {"target": name, "done": queue.done(name), "items": items}
+            if not call_many(nodes, QUEUE, request).answers:
+                raise ControlError("No other node accepts the waiting notifications. Try again.")
+            last, count = page[-1][0], count + len(page)

@@ -1,0 +1,196 @@
+"""Users and access keys as requests need them, cached until one of them changes."""
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import lru_cache
+
+from rs3gw.common import database
+from rs3gw.common.cache import cached
+from rs3gw.s3.accounts.core.checks import ROOT
+from rs3gw.s3.core.policies.acl_documents import Directory
+from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.model import Policy, Principal
+from rs3gw.s3.core.policies.policy_parser import parse_user_policy
+
+_FIND_KEY = (
+    "SELECT k.sealed_secret, k.owner, k.is_enabled, k.ends_at, u.account_id, "
+    "u.is_enabled, a.is_enabled, k.policy, u.policies, u.attached_policies, u.groups "
+    "FROM s3_accesskey k LEFT JOIN s3_s3user u ON u.user_id = k.owner "
+    "LEFT JOIN s3_s3user a ON a.user_id = u.account_id WHERE k.access_key_id = %s"
+)
+_FIND = (
+    "SELECT u.user_id, u.account_id, u.display_name, u.email, u.is_enabled, u.quota, "
+    "a.is_enabled FROM s3_s3user u LEFT JOIN s3_s3user a ON a.user_id = u.account_id "
+    "WHERE u.user_id = %s"
+)
+_FIND_POLICY = "SELECT document FROM s3_s3policy WHERE name = %s"
+_FIND_GROUP = "SELECT attached_policies, is_enabled FROM s3_s3group WHERE name = %s"
+# Two users may have one address; ordered, so that every node finds the same one.
+_FIND_EMAIL = (
+    "SELECT user_id FROM s3_s3user WHERE email = %s AND email <> '' "
+    "ORDER BY created_at, user_id LIMIT 1"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class UserFacts:
+    """What requests need to know about a user.
+
+    Attributes:
+        account_id: The account that the user acts for; its own id when it is an account.
+        is_enabled: Whether the user and its account are enabled.
+        quota: What its buckets may hold, as `rs3gw.storage.core.quotas` reads it.
+    """
+
+    user_id: str
+    account_id: str
+    display_name: str
+    email: str
+    is_enabled: bool
+    quota: str = ""
+
+    def is_account(self) -> bool:
+        return self.account_id == self.user_id
+
+
+@dataclass(frozen=True, slots=True)
+class KeyFacts:
+    """What requests need to know about an access key.
+
+    Attributes:
+        sealed_secret: The secret, encrypted with the key of this node.
+        is_enabled: Whether the key itself is enabled.
+        is_user_enabled: Whether its user exists and is enabled, like its account.
+        rights: None for a key that may do all that its account may.
+    """
+
+    access_key_id: str
+    sealed_secret: str
+    user_id: str
+    account_id: str
+    is_enabled: bool
+    is_user_enabled: bool
+    ends_at: datetime | None
+    rights: Rights | None = None
+
+
+parsed = lru_cache(maxsize=1024)(parse_user_policy)
+# Stands in for a policy or group that this node does not have, because that one may have a Deny.
+_DENY_ALL = replace(
+    parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'),
+    title="the stand-in for a policy or group that this node does not have",
+)
+_ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True)
+
+
+def account_of(user_id: str) -> str:
+    """Return the account that a user acts for; of an unknown id, the id itself."""
+    facts = user(user_id)
+    return user_id if facts is None else facts.account_id
+
+
+def display_name(canonical_id: str) -> str:
+    """Return the name to show for an id; the id itself when no user has it."""
+    facts = user(canonical_id)
+    return canonical_id if facts is None else facts.display_name or canonical_id
+
+
+def is_known(canonical_id: str) -> bool:
+    return user(canonical_id) is not None
+
+
+def find_by_email(email: str) -> str | None:
+    """Return the id of the user with an e-mail address, in any case; one query."""
+    row = database.fetch_one(_FIND_EMAIL, (email.lower(),))
+    return None if row is None else str(row[0])
+
+
+DIRECTORY = Directory(known=is_known, resolve=find_by_email)
+
+
+@cached
+def key(access_key_id: str) -> KeyFacts | None:
+    row = database.fetch_one(_FIND_KEY, (access_key_id,))
+    if row is None:
+        return None
+    sealed, user_id, is_enabled, ends_at, account_id, *enabled = row[:7]
+    limit, inline, attached, groups = row[7:]
+    is_account = account_id in ("", user_id)
+    is_missing_root = account_id is None and user_id == ROOT
+    account_id = user_id if is_account or is_missing_root else account_id or ""
+    rights = None
+    if account_id and (limit or account_id != user_id):
+        own = {} if account_id == user_id else json.loads(inline)
+        named = policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))
+        rights = rights_of(account_id, user_id, own, named, limit)
+    return KeyFacts(
+        access_key_id=access_key_id,
+        sealed_secret=sealed,
+        user_id=user_id,
+        account_id=account_id,
+        is_enabled=bool(is_enabled),
+        is_user_enabled=is_missing_root or bool(enabled[0] and (is_account or enabled[1])),
+        ends_at=None if ends_at is None else database.moment(ends_at),
+        rights=rights,
+    )
+
+
+def rights_of(
+    account_id: str,
+    user_id: str,
+    inline: Mapping[str, str],
+    named: Iterable[Policy],
+    key_policy: str = "",
+) -> Rights:
+    """Return the rights of a user with its policies, and with that of one of its keys."""
+    own = (
+        replace(parsed(text), title=f"the inline policy {name}") for name, text in inline.items()
+    )
+    limit = key_policy and replace(parsed(key_policy), title="the policy of the access key")
+    # Policies name users by id: display names are not unique, and anyone may choose any.
+    principal = Principal(account_id, user_id, user_id)
+    return Rights(principal, (*own, *named), limits=((limit,),) if limit else ())
+
+
+def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Policy, ...]:
+    """Return named policies, and those of groups."""
+    wanted = set(names)
+    for attached in map(group, groups):
+        if attached is None:
+            return (_DENY_ALL,)
+        wanted.update(attached)
+    return tuple(policy(name) or _DENY_ALL for name in wanted)
+
+
+@cached
+def policy(name: str) -> Policy | None:
+    row = database.fetch_one(_FIND_POLICY, (name,))
+    return None if row is None else replace(parsed(row[0]), title=f"the named policy {name}")
+
+
+@cached
+def group(name: str) -> tuple[str, ...] | None:
+    """Return the names of a group's policies; empty if it is disabled, None if it is unknown."""
+    row = database.fetch_one(_FIND_GROUP, (name,))
+    return None if row is None else tuple(json.loads(row[0]) if row[1] else ())
+
+
+@cached
+def user(user_id: str) -> UserFacts | None:
+    if not user_id or "\0" in user_id:
+        return None
+    row = database.fetch_one(_FIND, (user_id,))
+    if row is None:
+        return _ROOT_FACTS if user_id == ROOT else None
+    found_id, account_id, name, email, is_enabled, quota, account_enabled = row
+    is_account = account_id in ("", found_id)
+    return UserFacts(
+        user_id=found_id,
+        account_id=found_id if is_account else account_id,
+        display_name=name,
+        email=email,
+        is_enabled=bool(is_enabled and (is_account or account_enabled)),
+        quota=quota,
+    )

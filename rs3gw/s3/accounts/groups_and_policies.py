@@ -1,0 +1,163 @@
+"""Named policies and groups of users; every node of the region gets them.
+
+Each is one register. A user's own register names its groups and attached policies.
+"""
+
+from collections.abc import Iterable
+
+from replication.log import registers
+from replication.log.writes import register_writes
+from rs3gw.common import cache
+from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.models import S3Group, S3Policy, S3User
+
+POLICY_SCOPE = "s3_policy"
+GROUP_SCOPE = "s3_group"
+
+
+def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
+    """Create or replace a named policy.
+
+    Raises:
+        UserError: The name cannot be used, or a node runs an older release.
+        S3Error: MalformedPolicy.
+    """
+    users.raise_if_problem(checks.policy_name_problem(name))
+    stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
+    checks.check_user_policy(document, stored=stored or "")
+    users.require_upgraded("named policies")
+    value = {"document": document}
+    register_writes.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)
+    return S3Policy.objects.get(name=name)
+
+
+def delete_policy(name: str, *, author: str = "") -> None:
+    """Delete a policy that is attached to no user or group."""
+    with users.change_lock():
+        if holders := holders_of(name):
+            first = users.first_names(holders)
+            raise users.UserConflict(f"Detach the policy {name} from {first} first.")
+        register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
+
+
+def put_group(
+    name: str,
+    *,
+    attached_policies: Iterable[str] | None = None,
+    members: Iterable[str] | None = None,
+    is_enabled: bool | None = None,
+    author: str = "",
+) -> S3Group:
+    """Create or change a group; None leaves a value as it is.
+
+    Raises:
+        UserError: The name cannot be used, a policy or member does not exist, or a node runs an
+            older release.
+    """
+    users.raise_if_problem(checks.group_name_problem(name))
+    users.require_upgraded("groups")
+    wanted = set(members or ())
+    changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))
+    joining_or_leaving = [users.get_user(user_id) for user_id in sorted(changed)]
+    for user in joining_or_leaving:
+        users.refuse_account(user)
+    with users.change_lock():
+        former = registers.read(GROUP_SCOPE, name)
+        value = dict(former or {"attached_policies": [], "is_enabled": True})
+        if attached_policies is not None:
+            value["attached_policies"] = users.checked_names(S3Policy, attached_policies)
+        if is_enabled is not None and is_enabled != value["is_enabled"]:
+            value = {**value, "is_enabled": True} if is_enabled else users.disabled(value)
+        if value != former:
+            register_writes.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
+    for user in joining_or_leaving:
+        set_member(name, user, is_member=user.user_id in wanted, author=author)
+    return S3Group.objects.get(name=name)
+
+
+def delete_group(name: str, *, author: str = "") -> None:
+    """Delete a group that has no members."""
+    with users.change_lock():
+        if members := members_by_group().get(name):
+            first = users.first_names(members)
+            raise users.UserConflict(f"Remove the members of the group {name} first: {first}.")
+        register_writes.delete_register(scope=GROUP_SCOPE, name=name, author=author)
+
+
+def set_member(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
+    """Add a user to a group, or remove it."""
+    _set_listed(user, S3Group, group, is_listed=is_member, author=author)
+
+
+def set_attached(
+    policy: str, holder: S3User | S3Group, *, is_attached: bool, author: str = ""
+) -> None:
+    """Attach a policy to a user or group, or detach it."""
+    _set_listed(holder, S3Policy, policy, is_listed=is_attached, author=author)
+
+
+def _set_listed(
+    holder: S3User | S3Group,
+    model: type[S3Policy | S3Group],
+    name: str,
+    *,
+    is_listed: bool,
+    author: str,
+) -> None:
+    """Change one name in a list, without losing what another request changes at the same time."""
+    scope, field = GROUP_SCOPE, "groups" if model is S3Group else "attached_policies"
+    if isinstance(holder, S3User):
+        users.refuse_account(holder)
+        scope = users.USER_SCOPE
+    with users.change_lock():
+        value = registers.read(scope, str(holder))
+        if value is None:
+            raise users.UserConflict(f"{holder} was deleted meanwhile.")
+        others = sorted(set(users.names(value, field)) - {name})
+        names = users.checked_names(model, [*others, name]) if is_listed else others
+        value = {**value, field: names}
+        if isinstance(holder, S3User):
+            users.publish(holder.user_id, value, author)
+        else:
+            register_writes.put_register(scope=scope, name=holder.name, value=value, author=author)
+
+
+def members_by_group() -> dict[str, list[str]]:
+    members: dict[str, list[str]] = {}
+    for user_id, groups in S3User.objects.values_list("user_id", "groups"):
+        for name in groups:
+            members.setdefault(name, []).append(user_id)
+    return members
+
+
+def holders_of(policy: str) -> list[str]:
+    """Return the groups and users that have a policy attached, such as `group editors`."""
+    rows = {
+        "group": S3Group.objects.values_list("name", "attached_policies"),
+        "user": S3User.objects.values_list("user_id", "attached_policies"),
+    }
+    return [f"{kind} {name}" for kind in rows for name, names in rows[kind] if policy in names]
+
+
+def _apply_policy(name: str, value: registers.Value) -> None:
+    if value is None:
+        S3Policy.objects.filter(name=name).delete()
+    else:
+        S3Policy.objects.update_or_create(name=name, defaults={"document": str(value["document"])})
+    cache.invalidate()
+
+
+def _apply_group(name: str, value: registers.Value) -> None:
+    if value is None:
+        S3Group.objects.filter(name=name).delete()
+    else:
+        attached = users.names(value, "attached_policies")
+        fields = {"attached_policies": attached, "is_enabled": bool(value["is_enabled"])}
+        S3Group.objects.update_or_create(name=name, defaults=fields)
+    cache.invalidate()
+
+
+def define_registers() -> None:
+    registers.define(POLICY_SCOPE, _apply_policy)
+    registers.define(GROUP_SCOPE, _apply_group, keeps=users.revocation_stays)

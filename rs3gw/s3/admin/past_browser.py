@@ -1,0 +1,125 @@
+"""The browser of a bucket as it was at a time, and what protects its history."""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from django import forms
+from django.contrib import messages
+from django.http import HttpRequest, HttpResponseRedirect
+
+from replication.models import DeleteHold, HoldState
+from replication.regions.delete_guard import delete_counts
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.form_fields import MomentField
+from rs3gw.common.web.pages import page, respond
+from rs3gw.s3.admin.addresses import address, require_permission
+from rs3gw.s3.admin.browser import ITEMS_A_PAGE, asked_prefix
+from rs3gw.s3.admin.bucket_jobs import asked_selection, folder_context, redirect_to_job
+from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, folders_to, item_of
+from rs3gw.s3.objects import restoring
+from rs3gw.s3.objects.selection import Selection, zip_response
+from rs3gw.s3.setting_handlers import handlers
+from rs3gw.storage import listing, past_versions, selectors
+from rs3gw.storage.core.bucket_name_rules import past_name
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+
+class MomentForm(forms.Form):
+    at = MomentField(
+        label="Show as it was at", help_text="Such as 2026-12-22 10:00, or 3 days ago."
+    )
+
+
+@page("buckets/history/", "bucket-history")
+def show(request: HttpRequest) -> Any:
+    require_permission(request, "storage.view_objectversion")
+    chosen = asked_selection(request)
+    bucket, prefix = chosen.bucket, asked_prefix(request)
+    form = MomentForm(request.GET if "at" in request.GET else None)
+    context = {
+        **folder_context(bucket, prefix),
+        "title": f"History of {bucket.name}",
+        "form": form,
+        "prefix_code": code_of(prefix),
+        "lines": {name: handlers.of(name).summary(bucket) for name in ("history", "object_lock")},
+        "guard": delete_counts.limits_of(bucket),
+        "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
+    }
+    if form.is_valid():
+        moment = form.cleaned_data["at"].replace(microsecond=0)
+        try:
+            past_versions.check_moment(bucket, moment)
+        except Rs3gwError as error:
+            form.add_error("at", error.message)
+        else:
+            if request.method == "POST":
+                return _download_or_restore(request, replace(chosen, as_of=moment))
+            context |= _folder_as_of(bucket, prefix, moment, request.GET.get("after", ""))
+    return respond(request, "s3/history.html", context)
+
+
+def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> dict[str, Any]:
+    keys = listing.list_keys(
+        bucket=bucket,
+        prefix=prefix,
+        delimiter=DELIMITER,
+        start_after=after,
+        max_keys=ITEMS_A_PAGE,
+        as_of=moment,
+    )
+    now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
+    since = past_versions.complete_since(bucket)
+
+    def url(prefix: str, after: str = "") -> str:
+        at = f"{moment:%F %T}"
+        return address("bucket-history", bucket=bucket.name, prefix=prefix, at=at, after=after)
+
+    crumbs = zip(crumbs_of(bucket, prefix), folders_to(prefix), strict=True)
+    return {
+        "moment": moment,
+        "s3_name": past_name(bucket.name, moment),
+        "is_complete": since is not None and since <= moment,
+        "crumbs": [replace(crumb, url=url(path)) for crumb, path in crumbs],
+        "folders": [
+            replace(folder_of(bucket, prefix, one), url=url(one)) for one in keys.common_prefixes
+        ],
+        "items": [
+            (item_of(bucket, one, prefix=prefix, is_version=True), *_state(one, now.get(one.key)))
+            for one in keys.entries
+        ],
+        "here_url": url(prefix),
+        "next_url": keys.is_truncated and url(prefix, keys.next_start_after),
+    }
+
+
+def _state(then: Entry, now: Entry | None) -> tuple[str, str]:
+    """Return what has become of an object, and the tone of its badge."""
+    if now is None or now.is_delete_marker or now.is_tombstone:
+        return "Deleted", "bad"
+    return ("Unchanged", "off") if restoring.is_same(then, now) else ("Changed", "warn")
+
+
+def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
+    """Download the selection, or restore it after a confirmation."""
+    require_permission(request, "storage.change_objectversion")
+    try:
+        if "zip" in request.POST:
+            return zip_response(chosen)
+        require_permission(request, "storage.change_bucket")
+        if "confirmed" in request.POST:
+            author, deletes = request.user.get_username(), "delete_newer" in request.POST
+            job = restoring.start(chosen, delete_newer=deletes, author=author)
+            return redirect_to_job(request, job)
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+        return HttpResponseRedirect(request.get_full_path())
+    context = {
+        **folder_context(chosen.bucket, chosen.prefix),
+        **restoring.count(chosen),
+        "title": "Restore these objects?",
+        "chosen": chosen,
+        "codes": [code_of(chosen.prefix + name) for name in chosen.names],
+    }
+    return respond(request, "s3/history_restore.html", context)

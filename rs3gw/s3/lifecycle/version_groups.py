@@ -1,0 +1,222 @@
+"""Groups the versions of each key for lifecycle rules, and adds the rules' effects to answers."""
+
+import json
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from django.conf import settings
+
+from replication.log.bodies import is_inline
+from replication.models import StorageClass
+from rs3gw.common import cache, clock
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.core import object_lock
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.lifecycle.core.expiry_decisions import (
+    Deletion,
+    Expiration,
+    LifecycleRule,
+    NoncurrentExpiration,
+    VersionFacts,
+    decide_key,
+    expiration_header,
+    storage_class,
+)
+from rs3gw.s3.lifecycle.core.lifecycle_xml import from_json, is_warmer, named_classes
+from rs3gw.s3.response import Described
+from rs3gw.storage import listing
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.version_at_time import History
+from rs3gw.storage.models import Bucket
+
+PAGE_ROWS = 1000
+
+
+def rules_of(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+    config = bucket_settings.of(bucket)
+    if "lifecycle" not in config.texts:
+        return ()
+    return config.parsed("lifecycle", lambda text: from_json(json.loads(text)["rules"]))
+
+
+def known_classes(bucket: Bucket) -> set[str]:
+    """Return the classes at endpoints, and those that the bucket's rules name already."""
+    return {*StorageClass.objects.values_list("name", flat=True), *named_classes(rules_of(bucket))}
+
+
+@dataclass(frozen=True, slots=True)
+class VersionGroup:
+    """Some versions of one key, newest first.
+
+    Attributes:
+        newer_noncurrent: Number of noncurrent versions that are newer than these.
+        is_first: Whether these are the newest versions.
+        is_last: Whether these are the oldest ones.
+    """
+
+    entries: list[Entry] = field(default_factory=list)
+    facts: list[VersionFacts] = field(default_factory=list)
+    newer_noncurrent: int = 0
+    is_first: bool = True
+    is_last: bool = False
+
+    @property
+    def key(self) -> str:
+        return self.entries[0].key
+
+    def deletions(
+        self, rules: Sequence[LifecycleRule], now: datetime, day_seconds: float
+    ) -> list[Deletion]:
+        return decide_key(
+            rules,
+            self.key,
+            self.facts,
+            now=now,
+            day_seconds=day_seconds,
+            newer_noncurrent=self.newer_noncurrent,
+            is_whole=self.is_first and self.is_last,
+        )
+
+
+def versions_for(
+    bucket: Bucket, rules: Sequence[LifecycleRule], now: datetime, after: str = ""
+) -> Iterator[VersionGroup]:
+    """Yield the versions below the common prefix of some rules, beginning after a key."""
+    prefix = os.path.commonprefix([rule.key_prefix() for rule in rules])
+    return group_by_key(listing.all_versions(bucket, prefix, after=after), now=now)
+
+
+def group_by_key(
+    entries: Iterator[Entry], *, now: datetime, versions_max: int = PAGE_ROWS
+) -> Iterator[VersionGroup]:
+    """Yield the versions of each key, in several groups if there are more than `versions_max`.
+
+    A group is yielded after the entry that follows it was read. So the next page was read before
+    these versions are deleted, while its marker still existed.
+    """
+    group = VersionGroup()
+    newer: Entry | None = None
+    for entry in entries:
+        is_same_key = newer is not None and newer.key == entry.key
+        if newer is not None and not is_same_key:
+            yield replace(group, is_last=True)
+            group = VersionGroup()
+        elif len(group.entries) >= versions_max:
+            yield group
+            noncurrent = group.newer_noncurrent + sum(not one.is_latest for one in group.facts)
+            group = VersionGroup(newer_noncurrent=noncurrent, is_first=False)
+        group.entries.append(entry)
+        group.facts.append(_facts(entry, newer if is_same_key else None, now))
+        newer = entry
+    if group.entries:
+        yield replace(group, is_last=True)
+
+
+def _facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:
+    return VersionFacts(
+        version_id=entry.version_id,
+        is_latest=entry.is_latest,
+        is_delete_marker=entry.is_delete_marker,
+        last_modified=entry.last_modified,
+        became_noncurrent_at=None if newer is None else newer.last_modified,
+        size_bytes=entry.size_bytes,
+        tags=entry.headers.tags,
+        is_locked=_is_locked(entry, now),
+    )
+
+
+def _is_locked(entry: Entry, now: datetime) -> bool:
+    try:
+        object_lock.check_delete(entry.headers.lock, now, bypasses=False)
+    except S3Error:
+        return True
+    return False
+
+
+def changes_classes(bucket: Bucket) -> bool:
+    """Return whether rules of a bucket change storage classes."""
+    rules = rules_of(bucket)
+    return any(rule.transitions or rule.noncurrent_transitions for rule in rules)
+
+
+def with_storage_classes(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
+    """Return entries with the storage class that transitions gave them.
+
+    A class at an endpoint shows only once the object is there, as its `tier`.
+
+    Args:
+        entries: Sorted by key, newest version first.
+    """
+    if not changes_classes(bucket):
+        return entries
+    rules = rules_of(bucket)
+    now = clock.utcnow()
+    labelled_entries = []
+    for group in group_by_key(iter(entries), now=now):
+        for entry, name in classes_of(rules, group, now):
+            is_label = name and (is_inline(entry.size_bytes) or not has_endpoint(name))
+            headers = replace(entry.headers, storage_class=name) if is_label else entry.headers
+            labelled_entries.append(replace(entry, headers=headers))
+    return labelled_entries
+
+
+@cache.cached
+def has_endpoint(name: str) -> bool:
+    return StorageClass.objects.filter(name=name).exists()
+
+
+def classes_of(
+    rules: Sequence[LifecycleRule], group: VersionGroup, now: datetime
+) -> Iterator[tuple[Entry, str]]:
+    """Yield each version with the class that transitions give it now; "" for none."""
+    newer_noncurrent = group.newer_noncurrent
+    for entry, facts in zip(group.entries, group.facts, strict=True):
+        name = storage_class(
+            rules,
+            entry.key,
+            facts,
+            now=now,
+            day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
+            newer_noncurrent=newer_noncurrent,
+        )
+        newer_noncurrent += not facts.is_latest
+        yield entry, name
+
+
+def may_move(entry: Entry, tier: StorageClass) -> bool:
+    """Return whether a version has yet to move to a class at an endpoint, and can."""
+    current_class = entry.headers.tier
+    # If the endpoint is this region itself, its copies must not move again.
+    if is_inline(entry.size_bytes) or entry.key.startswith(tier.folder):
+        return False
+    return current_class != tier.name and not is_warmer(tier.name, than=current_class)
+
+
+def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> None:
+    """Add `x-amz-expiration` to an answer about an object that will expire."""
+    rules = rules_of(bucket)
+    if not rules or not entry.is_latest or entry.is_delete_marker:
+        return
+    value = expiration_header(
+        rules,
+        entry.key,
+        entry.headers.tags,
+        entry.size_bytes,
+        entry.last_modified,
+        settings.RS3GW_LIFECYCLE_DAY_SECONDS,
+    )
+    if value:
+        response["x-amz-expiration"] = value
+
+
+def history_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+    """Return the rule that deletes versions older than a bucket's history, if it wants that."""
+    history = History.from_text(bucket.history)
+    rule = LifecycleRule(
+        rule_id="history",
+        expiration=Expiration(expired_delete_marker=True),
+        noncurrent_expiration=NoncurrentExpiration(days=history.days),
+    )
+    return (rule,) if history.delete_older else ()

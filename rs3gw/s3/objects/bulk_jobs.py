@@ -1,0 +1,105 @@
+"""What the jobs on many objects of a bucket share."""
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from itertools import groupby, islice
+from typing import Any
+
+from replication.core.job_state import Order
+from replication.jobs import controls
+from replication.jobs.job_registers import publish_progress
+from replication.jobs.turns import Kind, Turn
+from replication.log.errors import ControlError, WriteIndeterminate
+from replication.log.writes import bucket_consistency, object_writes
+from replication.models import CopyJob, CopyKind
+from rs3gw.common import clock, identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3.core import object_lock
+from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
+BATCH = 100
+_CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
+
+
+def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> Kind:
+    """Return a kind of job that is started at this path of a bucket in the REST API."""
+
+    def work_in_bucket(turn: Turn[CopyJob]) -> None:
+        bucket = selectors.find_bucket(turn.job.bucket)
+        turn.set_error("")
+        if bucket is None:
+            turn.finish("The bucket was deleted.")
+        else:
+            work(turn, bucket)
+
+    return Kind(work=work_in_bucket, started_by=f"Use POST /api/buckets/{{name}}/{path}/.")
+
+
+def start(
+    job_kind: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
+) -> CopyJob:
+    """Start a job; raise `ControlError` while the bucket has another one of its kind."""
+    order = Order(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
+    job = controls.start(order, "asked for", author=author)
+    # This node runs the job: it has the objects that the user saw, and another node may run an
+    # older release.
+    job.node = identity.load().node_id
+    publish_progress(job, is_done=False)
+    return job
+
+
+def delete_all(
+    turn: Turn[CopyJob], bucket: Bucket, entries: Iterable[Entry], *, permanently: bool = False
+) -> bool:
+    """Delete what is older than the job; return whether the last entry is done."""
+    job = turn.job
+    keys = (list(versions) for _, versions in groupby(entries, lambda entry: entry.key))
+    while key_batch := list(islice(keys, BATCH)):
+        # The oldest first, so that readers never see an older version come back.
+        oldest_first = (entry for versions in key_batch for entry in reversed(versions))
+        due = (entry for entry in oldest_first if entry.last_modified <= job.started_at)
+        while batch := list(islice(due, BATCH)):
+            errors = delete_unchanged(bucket, batch, permanently=permanently)
+            for entry, error in zip(batch, errors, strict=True):
+                note(job, entry, error)
+        job.cursor_key = key_batch[-1][0].key
+        if not turn.should_continue():
+            return False
+    return True
+
+
+def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
+    """Count a version as done or left. A temporary error is raised, for the next turn."""
+    if error is None:
+        job.done_objects += 1
+        job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes
+    elif error.retryable:
+        raise error
+    else:
+        job.left += 1
+        job.note_difference(_CAUSES.get(error.code, error.message), job.bucket, entry.key)
+
+
+def delete_unchanged(
+    bucket: Bucket, entries: list[Entry], *, permanently: bool = False
+) -> list[Rs3gwError | None]:
+    """Delete objects or versions that are still as they were listed; return the error of each."""
+
+    def check(entry: Entry, current: Entry | None) -> None:
+        if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
+            raise ControlError("It was changed or deleted meanwhile.")
+        if permanently:
+            object_lock.check_delete(current.headers.lock, clock.utcnow(), bypasses=False)
+
+    bucket_consistency.preflight(bucket)
+    deletes = [
+        object_writes.Delete(one.key, one.version_id if permanently else None, partial(check, one))
+        for one in entries
+    ]
+    object_writes.delete_objects(bucket, deletes)
+    # A delete that times out is stored here, and the other nodes get it later.
+    done = (object_writes.Deleted, WriteIndeterminate)
+    return [None if isinstance(one.result, done) else one.result for one in deletes]

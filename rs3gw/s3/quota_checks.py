@@ -1,0 +1,168 @@
+"""Refuse writes that would take a bucket or its account over its quota.
+
+A process asks the database at most once a second what is held, and adds what it accepts meanwhile.
+So writes that overlap or arrive within the same second may exceed a quota together. Copies from
+other nodes are never refused. Parts of unfinished uploads count on the node that has them.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from rs3gw.common import clock, process_state
+from rs3gw.common.units import format_bytes
+from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.models import S3User
+from rs3gw.s3.request import S3Request
+from rs3gw.storage import selectors, uploads, usage
+from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
+from rs3gw.storage.models import Bucket, MultipartUpload
+from rs3gw.storage.quota_usage import QuotaUsage
+
+FRESH_SECONDS = 1.0
+KEPT_MAX = 10_000
+
+
+@dataclass(slots=True)
+class _Held:
+    amount: Amount
+    asked_at: float
+    is_exact: bool
+
+
+_held: dict[str, _Held] = process_state.resettable({})
+
+
+def check_request(request: S3Request, key: str = "") -> None:
+    """Refuse a body that does not fit, before it is received.
+
+    Args:
+        request: Its headers say how long the body is.
+        key: Of the object, where the request's address does not name it.
+
+    Raises:
+        S3Error: QuotaExceeded.
+    """
+    if _has_quota(request.bucket):
+        check(request.bucket, key or request.target.key, declared_bytes(request))
+
+
+def declared_bytes(request: S3Request) -> int:
+    """Return the length of a request's content; 0 if its headers do not tell."""
+    is_framed = request.declared_sha256.startswith("STREAMING-")
+    size = request.headers.get(
+        "x-amz-decoded-content-length" if is_framed else "content-length", ""
+    )
+    return int(size) if size.isdecimal() and len(size) < 19 else 0
+
+
+def check(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> None:
+    """Refuse new objects that do not fit.
+
+    Raises:
+        S3Error: QuotaExceeded.
+    """
+    for held, added in _admit(bucket, key, Amount(objects, size_bytes)):
+        held.amount += added
+
+
+def check_new_upload(bucket: Bucket, key: str) -> None:
+    """Refuse an upload if not even an empty object would fit; see `check`."""
+    _admit(bucket, key, Amount(1, 0))
+
+
+def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
+    """Refuse a part that does not fit; see `check`. It replaces the part with its number."""
+    if _has_quota(bucket):
+        growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
+        for held, _ in _admit(bucket, upload.key, Amount(1, growth)):
+            # The object that the upload will replace is still there, and the new one is not.
+            held.amount += Amount(0, growth)
+
+
+def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -> None:
+    """Refuse an object that does not fit in place of its upload's parts; see `check`."""
+    if _has_quota(bucket):
+        # The figures must include every part that is subtracted here.
+        forget_bucket(bucket)
+        check(bucket, upload.key, size_bytes - uploads.bytes_of_parts(upload=upload))
+
+
+def forget_bucket(bucket: Bucket) -> None:
+    """Have the next write ask the database what a bucket and its account hold."""
+    for kind, name, _, _ in _quotas_of(bucket):
+        _held.pop(_title(kind, name), None)
+
+
+def _has_quota(bucket: Bucket) -> bool:
+    owner = cached_users.user(bucket.owner)
+    return bool(bucket.quota or (owner and owner.quota))
+
+
+def _title(kind: str, name: str) -> str:
+    return f"The {kind} {name}"
+
+
+def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_Held, Amount]]:
+    """Return what each quota holds and what a write adds to it, or raise QuotaExceeded."""
+    accepted = []
+    for kind, name, quota, buckets in _quotas_of(bucket):
+        added, whose = amount, _title(kind, name)
+        held = _ask(whose, buckets, is_exact=False)
+        if quota.problem(held.amount, added):
+            held = _ask(whose, buckets, is_exact=True)
+            added -= _replaced(bucket, key)
+            if problem := quota.problem(held.amount, added):
+                raise S3Error("QuotaExceeded", f"{whose} {problem}. {_advice(buckets())}")
+        accepted.append((held, added))
+    return accepted
+
+
+def _advice(buckets: Sequence[int]) -> str:
+    if size_bytes := uploads.bytes_of_parts(upload__bucket__in=buckets):
+        return (
+            f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "
+            "objects, or ask an administrator for a larger quota."
+        )
+    return "Delete objects, or ask an administrator for a larger quota."
+
+
+def usage_of(bucket: Bucket) -> list[QuotaUsage]:
+    """Return how full the quotas of a bucket and of its account are."""
+    return [
+        QuotaUsage(kind=kind, name=name, quota=quota, held=usage.current_usage(buckets()))
+        for kind, name, quota, buckets in _quotas_of(bucket)
+    ]
+
+
+def _quotas_of(
+    bucket: Bucket,
+) -> Iterator[tuple[Literal["bucket", "account"], str, Quota, Callable[[], Sequence[int]]]]:
+    if bucket.quota:
+        yield "bucket", bucket.name, parse_quota(bucket.quota), lambda: [bucket.pk]
+    if (owner := cached_users.user(bucket.owner)) and owner.quota:
+        name, quota = bucket.owner, parse_quota(owner.quota)
+        yield "account", name, quota, lambda: [one.pk for one in selectors.list_buckets(name)]
+
+
+def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> _Held:
+    """Return what is held, as of at most `FRESH_SECONDS` ago."""
+    known, now = _held.get(name), clock.monotonic()
+    if known is None or now - known.asked_at > FRESH_SECONDS or is_exact > known.is_exact:
+        if len(_held) >= KEPT_MAX:
+            _held.clear()
+        known = _Held(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)
+        _held[name] = known
+    return known
+
+
+def _replaced(bucket: Bucket, key: str) -> Amount:
+    """Return the object that a write replaces; in a bucket with versions its bytes stay."""
+    former = selectors.find_entry(bucket, key)
+    return Amount() if former is None else Amount(1, 0 if bucket.versioning else former.size_bytes)
+
+
+def of_accounts() -> dict[str, str]:
+    """Return the accounts that have a quota, with its text."""
+    return dict(S3User.objects.exclude(quota="").values_list("user_id", "quota"))

@@ -1,0 +1,193 @@
+"""Answers STS requests: authenticates the caller, and issues a session."""
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import replace
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3 import authentication, authorization, ignored_headers
+from rs3gw.s3.accounts import cached_users, group_claim, sessions
+from rs3gw.s3.accounts.sessions import Session
+from rs3gw.s3.body import read_document
+from rs3gw.s3.core import known_headers, signature_v4, xml
+from rs3gw.s3.core.policies.model import Principal
+from rs3gw.s3.models import S3Group, S3Policy
+from rs3gw.s3.objects.form_upload import unauthenticated_slot
+from rs3gw.s3.request import S3Request
+from rs3gw.s3.response import Answer
+from rs3gw.s3.sts import issued_sessions
+from rs3gw.s3.sts.core import claims as claim_rules
+from rs3gw.s3.sts.core import query_protocol
+from rs3gw.s3.sts.core.query_protocol import StsError
+
+BODY_BYTES_MAX = 64 * 1024
+# Proxies commonly refuse a header or URL of more than 8 KiB.
+TOKEN_CHARS_MAX = 6000
+DEFAULT_ROLE = "default"
+# Any web page may call STS: it reads no cookies.
+_ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}
+_HEADERS = {"Content-Type": "text/xml", "Cache-Control": "no-store", **_ANY_ORIGIN}
+_PREFLIGHT = {"Access-Control-Allow-Headers": "*, authorization", **_ANY_ORIGIN}
+
+
+def is_sts(request: S3Request) -> bool:
+    """Return whether a request that names no bucket is meant for STS."""
+    if request.method == "OPTIONS":
+        return request.headers.get("access-control-request-method") == "POST"
+    if "Action" in request.query:
+        return request.method in ("GET", "POST")
+    kind = request.headers.get("content-type", "").lower()
+    return request.method == "POST" and kind.startswith("application/x-www-form-urlencoded")
+
+
+def answer(request: S3Request) -> tuple[str, Answer]:
+    """Return the name of a request's action, and its answer."""
+    if request.method == "OPTIONS":
+        return "Preflight", Answer(headers=_PREFLIGHT)
+    action = request.operation = "Unknown"
+    headers = {**_HEADERS, "x-amzn-RequestId": request.request_id}
+    try:
+        with unauthenticated_slot():
+            body = read_document(request, bytes_max=BODY_BYTES_MAX)
+        request.declared_sha256 = hashlib.sha256(body).hexdigest()
+        form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
+        parameters = dict(request.query_pairs + form_pairs)
+        action = query_protocol.action_of(parameters)
+        content = query_protocol.answer_xml(
+            action, _run(request, action, parameters), request.request_id
+        )
+    except Rs3gwError as cause:
+        error = query_protocol.as_sts_error(cause)
+        request.error_code = error.code
+        return action, Answer(
+            query_protocol.error_xml(error, request.request_id), error.status, headers
+        )
+    ignored_headers.count(known_headers.check(action, request.headers, is_read=True))
+    return action, Answer(content, headers=headers)
+
+
+def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
+    if action == "AssumeRoleWithWebIdentity":
+        source, result = _web_identity(parameters)
+    else:
+        source, result = _signer(request), ""
+    if action == "GetCallerIdentity":
+        arn, user_id = _arn_and_user_id(source)
+        return xml.tags(Arn=arn, UserId=user_id, Account=source.account_id)
+    if older := cluster.nodes_without("sts"):
+        message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
+        raise StsError("ServiceUnavailable", message, 503)
+    seconds_max = int(settings.RS3GW_STS_DURATION_MAX_SECONDS)
+    asked = query_protocol.session_request(parameters, seconds_max=seconds_max)
+    draft = source if action == "GetSessionToken" else _with_role(source, asked)
+    role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
+    with_default = {**parameters, "DurationSeconds": str(asked.duration_seconds)}
+    if authorization.is_denied(request, f"sts:{action}", role_arn, with_default):
+        raise _denied(f"A policy of {source.user_id} denies sts:{action}.")
+    if group_claim.is_outdated(draft.claims, draft.limits):
+        message = "This session has too many groups to restrict by. Send the policy with the token."
+        raise StsError("PackedPolicyTooLarge", message)
+    session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
+    if len(token) > TOKEN_CHARS_MAX:
+        draft = replace(draft, claims=group_claim.shortened(draft.claims, draft.limits))
+        session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
+    if len(token) > TOKEN_CHARS_MAX:
+        raise StsError("PackedPolicyTooLarge", "Use shorter session policies, or fewer claims.")
+    issued_sessions.record(session)
+    credentials = xml.tags(
+        AccessKeyId=session.access_key_id,
+        SecretAccessKey=secret,
+        SessionToken=token,
+        Expiration=f"{clock.from_ms(session.expires_at_ms):%Y-%m-%dT%H:%M:%SZ}",
+    )
+    if action != "GetSessionToken":
+        arn, user_id = _arn_and_user_id(session)
+        result += xml.element("AssumedRoleUser", xml.tags(Arn=arn, AssumedRoleId=user_id))
+        result += xml.tag("PackedPolicySize", 100 * len(token) // TOKEN_CHARS_MAX)
+    return xml.element("Credentials", credentials) + result
+
+
+def _signer(request: S3Request) -> Session:
+    """Return the session that signed a request, or a draft of one for an access key."""
+    caller = request.caller = authentication.authenticate(request, service="sts")
+    # Signatures of version 2 have no scope, and do not cover the parameters.
+    if not caller.claim.scope:
+        raise StsError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).", 403)
+    if cached_users.key(caller.access_key_id) is None:
+        return sessions.read_token(caller.access_key_id, authentication.token_of(request))
+    return Session(
+        user_id=caller.user_id, account_id=caller.owner, source_key_id=caller.access_key_id
+    )
+
+
+def _web_identity(parameters: Mapping[str, str]) -> tuple[Session, str]:
+    """Return the draft of a session for a token of the provider, and XML about the token."""
+    # Nodes without web identities do not load its libraries.
+    from rs3gw.s3.sts import provider
+
+    if not (token := parameters.get("WebIdentityToken", "").strip()):
+        raise StsError("ValidationError", "WebIdentityToken is required.")
+    if not settings.RS3GW_STS_ACCOUNT:
+        message = "Web identities are switched off. Set RS3GW_OIDC_ISSUER and RS3GW_STS_ACCOUNT."
+        raise StsError("InvalidIdentityToken", message)
+    claims, audience = provider.verify(token, parameters.get("WebIdentityAccessToken", "").strip())
+    user_id = sessions.WEB_PREFIX + claims["sub"]
+    if not sessions.WEB_USER_ID.fullmatch(user_id):
+        raise StsError("InvalidIdentityToken", "The subject must be 1 to 240 ASCII characters.")
+    account = cached_users.user(settings.RS3GW_STS_ACCOUNT)
+    if account is None or not account.is_account() or not account.is_enabled:
+        raise _denied("RS3GW_STS_ACCOUNT does not name an enabled account.")
+    policy_claim, group_claim = settings.RS3GW_STS_POLICY_CLAIM, settings.RS3GW_OIDC_CLAIM
+    policies = claim_rules.policy_names(claims.get(policy_claim))
+    policies &= set(S3Policy.objects.values_list("name", flat=True))
+    groups = claim_rules.group_names(claims.get(group_claim))
+    groups &= set(S3Group.objects.values_list("name", flat=True))
+    if not cached_users.policies_of(policies, groups):
+        raise _denied(
+            f"The token names no policy in its claim {policy_claim}, and no enabled group with a "
+            f"policy in its claim {group_claim}."
+        )
+    draft = Session(
+        user_id=user_id,
+        account_id=account.user_id,
+        policies=sorted(policies),
+        groups=sorted(groups),
+        claims=claim_rules.condition_keys(claims),
+    )
+    subject, issuer = claims["sub"], claims["iss"]
+    return draft, xml.tags(SubjectFromWebIdentityToken=subject, Audience=audience, Provider=issuer)
+
+
+def _with_role(source: Session, asked: query_protocol.SessionRequest) -> Session:
+    """Narrow a session to the policy that has the name of its role, and to its session policies."""
+    limits, role = list(source.limits), DEFAULT_ROLE
+    is_known_account = cached_users.is_known(asked.role_account)
+    if is_known_account and asked.role_account != source.account_id:
+        raise _denied(f"{source.user_id} can assume only roles of the account {source.account_id}.")
+    if cached_users.policy(asked.role):
+        role = asked.role
+        limits.append(([role], ""))
+    elif is_known_account and asked.role != DEFAULT_ROLE:
+        raise _denied(f"There is no policy {asked.role}. Name one as the role, or {DEFAULT_ROLE}.")
+    for name in asked.policy_names:
+        if cached_users.policy(name) is None:
+            raise StsError("MalformedPolicyDocument", f"There is no policy {name}.")
+    if asked.policy or asked.policy_names:
+        limits.append((asked.policy_names, asked.policy))
+    return replace(source, limits=limits, role=role, name=asked.name or "session")
+
+
+def _arn_and_user_id(session: Session) -> tuple[str, str]:
+    """Return the ARN and the user id that STS reports."""
+    if not session.role:
+        return Principal(session.account_id, session.user_id).arn, session.user_id
+    arn = f"arn:aws:sts::{session.account_id}:assumed-role/{session.role}/{session.name}"
+    return arn, f"{session.user_id}:{session.name}"
+
+
+def _denied(message: str) -> StsError:
+    return StsError("AccessDenied", message, 403)

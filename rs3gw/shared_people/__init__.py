@@ -1,0 +1,1 @@
+"""Gives all nodes of a region the same people and logins."""
