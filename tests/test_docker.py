@@ -1,4 +1,4 @@
-"""What docker/ names is there: files, settings, secrets, databases and nodes."""
+"""Files, settings, secrets, databases and nodes referenced in docker/ exist."""
 
 import re
 import shutil

@@ -25,7 +25,7 @@ def name_of(path):
     return str(path.relative_to(ROOT))
 
 
-def faults_of(path):
+def problems_of(path):
     """Return what is wrong with a source file, each fault with the file's name."""
     text = path.read_text()
     tree = ast.parse(text)
@@ -37,7 +37,7 @@ def faults_of(path):
 
 
 def test_sources_have_docstrings_and_no_leftovers():
-    assert [fault for path in sources for fault in faults_of(path)] == []
+    assert [fault for path in sources for fault in problems_of(path)] == []
 
 
 def test_test_files_have_no_leftovers():

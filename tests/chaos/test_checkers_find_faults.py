@@ -1,4 +1,4 @@
-"""Nodes that are broken on purpose: each fault must be found by the checkers, and none without."""
+"""The checkers detect each deliberately broken node, and pass intact ones."""
 
 import pytest
 
@@ -16,7 +16,7 @@ FOUND_BY = {
 }
 
 
-def torment(experiment):
+def partition_and_heal(experiment):
     """Part the nodes before they notice, look, and let them find each other again."""
     experiment.work_through(OPERATIONS)
     with faults.partitioned(experiment.cluster, [0], [1], [2]):
@@ -30,7 +30,7 @@ def torment(experiment):
 @pytest.mark.parametrize("mutant", FOUND_BY)
 def test_checkers_detect_deliberately_broken_node(run, mutant):
     with run("quorum", mutant=mutant, load={"weights": (45, 30, 20, 5)}) as experiment:
-        torment(experiment)
+        partition_and_heal(experiment)
         experiment.show()
     with pytest.raises(AssertionError) as caught:
         experiment.check()
@@ -39,6 +39,6 @@ def test_checkers_detect_deliberately_broken_node(run, mutant):
 
 def test_checkers_pass_without_faults(run):
     with run("quorum") as experiment:
-        torment(experiment)
+        partition_and_heal(experiment)
         experiment.converge()
     experiment.check()

@@ -14,7 +14,7 @@ CALM_SECONDS, FAULT_SECONDS = 1.0, 3.0
 HOUR_SECONDS, DAY_SECONDS = 3600, 86_400
 
 
-def endure(experiment, fault):
+def run_with_fault(experiment, fault):
     """Let clients work before, during and after a fault, and wait until it has left no trace."""
     experiment.work(CALM_SECONDS)
     with fault:
@@ -29,7 +29,7 @@ def endure(experiment, fault):
 @pytest.mark.documented_as("a disk is full")
 def test_cluster_survives_full_disk(run, mode):
     with run(mode) as experiment:
-        window = endure(experiment, faults.full_disk(experiment.cluster, VICTIM))
+        window = run_with_fault(experiment, faults.full_disk(experiment.cluster, VICTIM))
     told = [op for op in experiment.history if op.is_write and op.node == VICTIM]
     during = [op for op in told if window[0] < op.start and op.end < window[1]]
     assert during
@@ -43,14 +43,16 @@ def test_cluster_survives_full_disk(run, mode):
 @pytest.mark.documented_as("a disk fails to sync")
 def test_cluster_survives_fsync_errors(run, mode):
     with run(mode) as experiment:
-        endure(experiment, faults.failing_disk(experiment.cluster, VICTIM))
+        run_with_fault(experiment, faults.failing_disk(experiment.cluster, VICTIM))
     experiment.check()
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_cluster_survives_disk_write_errors(run, mode):
     with run(mode) as experiment:
-        window = endure(experiment, faults.failing_disk(experiment.cluster, VICTIM, "write"))
+        window = run_with_fault(
+            experiment, faults.failing_disk(experiment.cluster, VICTIM, "write")
+        )
     experiment.require(checkers.all_refused(experiment.history, [VICTIM], *window))
     experiment.require(checkers.all_read(experiment.history, OTHERS, *window))
     experiment.check()
@@ -58,10 +60,10 @@ def test_cluster_survives_disk_write_errors(run, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 def test_cluster_survives_disk_read_errors(run, mode):
-    """What a node cannot read of its bodies comes from another one."""
+    """Bodies that a node cannot read are fetched from a peer."""
     with run(mode) as experiment:
         fault = faults.failing_disk(experiment.cluster, VICTIM, "read", place="blobs")
-        window = endure(experiment, fault)
+        window = run_with_fault(experiment, fault)
     # It cannot send what it takes meanwhile either, so the only copy of that may be there.
     told = checkers.all_read(experiment.history, OTHERS, *window, lacks_bodies=True)
     experiment.require(told)
@@ -71,7 +73,7 @@ def test_cluster_survives_disk_read_errors(run, mode):
 @pytest.mark.parametrize("mode", MODES)
 def test_cluster_survives_file_creation_errors(run, mode):
     with run(mode) as experiment:
-        window = endure(experiment, faults.disk_without_names(experiment.cluster, VICTIM))
+        window = run_with_fault(experiment, faults.disk_without_names(experiment.cluster, VICTIM))
     experiment.require(checkers.all_read(experiment.history, OTHERS, *window))
     experiment.check()
 
@@ -80,7 +82,7 @@ def test_cluster_survives_file_creation_errors(run, mode):
 @pytest.mark.parametrize("mode", MODES)
 def test_cluster_survives_clock_drift(run, mode, rate):
     with run(mode) as experiment:
-        endure(experiment, faults.drifting_clock(experiment.cluster, VICTIM, rate))
+        run_with_fault(experiment, faults.drifting_clock(experiment.cluster, VICTIM, rate))
     experiment.check()
 
 
@@ -89,7 +91,9 @@ def test_cluster_survives_clock_drift(run, mode, rate):
 @pytest.mark.documented_as("a clock is an hour or a day behind")
 def test_cluster_survives_clock_set_back(run, mode, seconds):
     with run(mode) as experiment:
-        window = endure(experiment, faults.wrong_clock(experiment.cluster, VICTIM, -seconds))
+        window = run_with_fault(
+            experiment, faults.wrong_clock(experiment.cluster, VICTIM, -seconds)
+        )
     if mode == "async":
         told = checkers.all_accepted(experiment.history, experiment.cluster.all, *window)
         experiment.require(told)
@@ -112,7 +116,7 @@ def held_back(cluster, node):
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.documented_as("a clock is an hour or a day ahead")
 def test_writes_of_node_with_future_clock_are_held_back(run, mode, seconds):
-    """What the node wrote waits on it and is told of; the others are as if it were not there."""
+    """The node's writes stay queued on it and are reported; the others are unaffected."""
     with run(mode) as experiment:
         # Its own clock has seen the future, and does not forget it.
         experiment.is_spoiled = True
@@ -137,7 +141,7 @@ def test_writes_of_node_with_future_clock_are_held_back(run, mode, seconds):
 @pytest.mark.documented_as("Redis is flushed and killed")
 def test_writes_continue_when_redis_is_flushed_and_killed(run, mode):
     with run(mode) as experiment:
-        window = endure(
+        window = run_with_fault(
             experiment, faults.without_broker(experiment.cluster, *experiment.cluster.all)
         )
         accepted = checkers.all_accepted(experiment.history, experiment.cluster.all, *window)
@@ -149,7 +153,7 @@ def test_writes_continue_when_redis_is_flushed_and_killed(run, mode):
 @pytest.mark.documented_as("a worker is killed")
 def test_cluster_survives_worker_crash(run, mode):
     with run(mode) as experiment:
-        endure(experiment, faults.without_worker(experiment.cluster, VICTIM))
+        run_with_fault(experiment, faults.without_worker(experiment.cluster, VICTIM))
     experiment.check()
 
 
@@ -157,7 +161,7 @@ def test_cluster_survives_worker_crash(run, mode):
 @pytest.mark.documented_as("PostgreSQL restarts")
 def test_cluster_survives_postgres_restart(run, mode):
     with run(mode, database="postgres") as experiment:
-        window = endure(experiment, faults.without_database(experiment.cluster, VICTIM))
+        window = run_with_fault(experiment, faults.without_database(experiment.cluster, VICTIM))
     refused = [
         op for op in experiment.history if op.node == VICTIM and window[0] < op.start < window[1]
     ]

@@ -1,4 +1,4 @@
-"""Five nodes: two are cut off from three, and much befalls all of them at once."""
+"""Five nodes: a partition of two from three, and many faults at once."""
 
 import contextlib
 

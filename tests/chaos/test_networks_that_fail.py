@@ -1,4 +1,4 @@
-"""Partitions, ways that lead only in one direction, and links that lose, double and delay."""
+"""Partitions, one-way links, and links that drop, duplicate and delay packets."""
 
 import time
 

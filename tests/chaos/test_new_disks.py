@@ -1,4 +1,4 @@
-"""A disk is replaced while not every other node has what a majority confirmed."""
+"""A disk is replaced while another node lacks confirmed writes."""
 
 import contextlib
 

@@ -1,4 +1,4 @@
-"""Nodes that are killed, lose power, or stand still."""
+"""Nodes that are killed, lose power, or freeze."""
 
 import time
 
@@ -22,7 +22,7 @@ def expect_table(experiment, nodes, begin, end):
     experiment.require(checkers.all_read(experiment.history, nodes, begin, end))
 
 
-def while_gone(experiment, struck):
+def check_during_outage(experiment, struck):
     """Measure and check what the others do while the victim is away."""
     experiment.detect([VICTIM], by=OTHERS)
     expect_table(experiment, OTHERS, *experiment.work(FAULT_SECONDS))
@@ -39,7 +39,7 @@ def test_cluster_survives_one_killed_node(run, mode):
         experiment.work(CALM_SECONDS)
         struck = time.monotonic()
         with faults.killed(experiment.cluster, VICTIM):
-            while_gone(experiment, struck)
+            check_during_outage(experiment, struck)
         experiment.work(CALM_SECONDS)
         experiment.converge()
     experiment.check()
@@ -52,7 +52,7 @@ def test_cluster_survives_long_freeze_of_one_node(run, mode):
         experiment.work(CALM_SECONDS)
         struck = time.monotonic()
         with faults.frozen(experiment.cluster, VICTIM):
-            while_gone(experiment, struck)
+            check_during_outage(experiment, struck)
         experiment.work(CALM_SECONDS)
         experiment.converge()
     experiment.check()

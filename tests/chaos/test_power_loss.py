@@ -37,7 +37,7 @@ def read(port, key, seen):
                 seen.append(int(answer.body))
 
 
-def lost_in_a_cut(node, disk, shim):
+def keys_lost_in_power_cut(node, disk, shim):
     """Return the keys of which a client has seen a newer value than the node has afterwards."""
 
     def stored():
@@ -76,7 +76,7 @@ def test_visible_writes_survive_power_loss_unless_node_is_mutated(tmp_path, muta
     try:
         disk.create()
         node.start()
-        assert any(lost_in_a_cut(node, disk, shim) for _ in range(CUTS)) == bool(mutant)
+        assert any(keys_lost_in_power_cut(node, disk, shim) for _ in range(CUTS)) == bool(mutant)
     finally:
         node.stop()
         disk.destroy()

@@ -50,7 +50,7 @@ def shown(cluster, node, bucket, key):
     return answer.body, names
 
 
-def write_apart(cluster, bucket, key):
+def write_during_partition(cluster, bucket, key):
     """Write a key in both regions while neither hears the other, the eastern one first."""
     with faults.partitioned(cluster, EAST, WEST):
         for node, name, body in ((EAST[1], "first", FIRST), (WEST[1], "second", SECOND)):
@@ -70,7 +70,7 @@ def test_concurrent_writes_in_both_regions_converge(run, strategy):
         end(experiment)
     experiment.check()
     assert experiment.figures.conflicts, "no two writes of a key were concurrent"
-    write_apart(cluster, buckets[0], "kept-by-rule")
+    write_during_partition(cluster, buckets[0], "kept-by-rule")
     for node in cluster.all:
         wait_until(
             lambda node=node: shown(cluster, node, buckets[0], "kept-by-rule") == (body, names),

@@ -1,4 +1,4 @@
-"""Every client does against a real node what docs/s3-clients.md says of it."""
+"""Every client behaves against a real node as docs/s3-clients.md documents."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whatever is read from the network is read, or refused with an error that somebody anticipated."""
+"""Parsers of network input succeed or raise an expected error."""
 
 import base64
 import gzip

@@ -1,4 +1,4 @@
-"""Whatever an admin's program sends to the API is answered, and never by an error of the server."""
+"""No REST request causes an internal server error."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Whatever an S3 client sends is answered in S3's terms, and never by an internal error."""
+"""Every S3 request gets an S3 response, never an internal error."""
 
 import io
 import itertools

@@ -1,4 +1,4 @@
-"""Five real nodes keep three undamaged copies of each body, whatever becomes of one of them."""
+"""Five real nodes keep three intact replicas of each body when one node fails or leaves."""
 
 import hashlib
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A node that was away serves nothing old, and clients are sent to it when it has caught up."""
+"""A returning node serves no stale data, and becomes ready once it has caught up."""
 
 import os
 import signal

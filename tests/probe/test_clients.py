@@ -1,4 +1,4 @@
-"""The S3 programs that people have: boto3, aws-cli, rclone and s3cmd, against every S3 port."""
+"""Common S3 clients (boto3, aws-cli, rclone, s3cmd) against every S3 port."""
 
 import itertools
 import os

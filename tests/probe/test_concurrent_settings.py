@@ -1,4 +1,4 @@
-"""The same thing is changed on two nodes that do not hear each other: one outcome everywhere."""
+"""Concurrent changes on two partitioned nodes converge."""
 
 import json
 

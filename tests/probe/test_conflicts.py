@@ -1,4 +1,4 @@
-"""Two nodes that write one key without hearing each other: one winner, one record, one decision."""
+"""Two partitioned nodes write one key: one winner, one conflict record, one resolution."""
 
 import contextlib
 

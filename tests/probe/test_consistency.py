@@ -1,4 +1,4 @@
-"""Buckets that ask for more than the cluster's default, and clients that read what they wrote."""
+"""Buckets with stronger consistency than the default, and read-your-writes."""
 
 import threading
 

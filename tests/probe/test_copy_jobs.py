@@ -70,7 +70,7 @@ def finished(pair, node, name):
 
 
 def test_key_lost_at_destination_is_detected_and_repaired(pair, east, west):
-    forget(west, "k007")
+    delete_index_row(west, "k007")
     s3 = pair.s3(west)
     assert read(s3, BUCKET, "k007") is None
     # With a difference that is left, the command fails.
@@ -82,7 +82,7 @@ def test_key_lost_at_destination_is_detected_and_repaired(pair, east, west):
     assert compare(pair, east[1])["differing"] == 0
 
 
-def forget(node, key):
+def delete_index_row(node, key):
     """Take a row out of a node's index behind its back."""
     path = Path(node["env"]["RS3GW_DATA_DIR"]) / "rs3gw.sqlite3"
     with contextlib.closing(sqlite3.connect(path, timeout=20)) as index:
@@ -113,7 +113,7 @@ def test_mass_delete_waits_for_manual_release(pair, east, west):
     s3.put_object(Bucket=BUCKET, Key="after", Body=b"goes on")
     wait_until(lambda: read(pair.s3(west), BUCKET, "after") == b"goes on", 60, "the write")
     [hold] = wait_until(lambda: held(pair, west), 60, "deletes are held")
-    left = wait_until(lambda: settled(pair, west, len(gone)), 60, "all of them arrived")
+    left = wait_until(lambda: final_held_count(pair, west, len(gone)), 60, "all of them arrived")
     assert left >= 150
     pair.api(west, "POST", f"/api/held-deletes/{hold['name']}/release/")
     wanted = {*OBJECTS, *LARGE, "after"} - set(gone)
@@ -124,7 +124,7 @@ def held(pair, node):
     return pair.api(node, "GET", "/api/held-deletes/?state=held")["results"]
 
 
-def settled(pair, node, deletes):
+def final_held_count(pair, node, deletes):
     """Return how many deletes are held once each one passed or is held, else 0."""
     passed = len(OBJECTS | LARGE) + 1 - len(list_all(pair.s3(node), BUCKET))
     count = sum(hold["held"] for hold in held(pair, node))

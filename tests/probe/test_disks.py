@@ -1,4 +1,4 @@
-"""A disk that fails for a while: definite answers, nothing lost, and no hands are needed after."""
+"""Temporary disk faults: clear responses, no data loss, automatic recovery."""
 
 import contextlib
 import hashlib

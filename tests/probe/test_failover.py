@@ -1,4 +1,4 @@
-"""Two regions with a cut between them: fail-over, drill and return, and no write is lost."""
+"""Two partitioned regions: failover, drill and failback lose no write."""
 
 import itertools
 import json

@@ -1,4 +1,4 @@
-"""What a demo costs that nobody uses: start-up time, processor, memory."""
+"""Startup time, CPU and memory of an idle demo."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""The package, in a folder where nothing is: what it brings, and one command that starts a node."""
+"""The installed package in an empty folder: its contents, and starting a node."""
 
 import os
 import re

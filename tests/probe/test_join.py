@@ -191,12 +191,12 @@ def test_concurrent_joins_with_one_token_admit_one_node(region):
         rivals = [newcomer.Newcomer(token, f"rival-{number}-{letter}") for letter in "ab"]
 
         with ThreadPoolExecutor() as pool:
-            asked = pool.map(_insist, rivals, region.nodes)
+            asked = pool.map(_retry_until_decided, rivals, region.nodes)
 
         assert sorted(asked) == [200, 409]
 
 
-def _insist(rival, node):
+def _retry_until_decided(rival, node):
     """Ask a member until it has decided; return the status of its answer."""
 
     def decision():

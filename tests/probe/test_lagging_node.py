@@ -1,4 +1,4 @@
-"""A node that knows that it lacks changes asks the others before it denies what they have."""
+"""A node that knows it lags queries its peers before reporting a key as missing."""
 
 import re
 
@@ -14,17 +14,17 @@ SETTLE_SECONDS = 60
 ASKED = re.compile(r'^rs3gw_missing_asked_total\{.*what="key"\} (\S+)', re.MULTILINE)
 
 
-def questions(cluster, node):
+def peer_lookup_count(cluster, node):
     """Return how often a node has asked others for a key."""
     page = cluster.request(node, "GET", "/metrics")
     return sum(float(count) for count in ASKED.findall(page.text))
 
 
-def asks(cluster, node):
+def queries_peers(cluster, node):
     """Return whether a node asks others for a key that nobody has."""
-    before = questions(cluster, node)
+    before = peer_lookup_count(cluster, node)
     assert read(cluster.s3(node), "late", "none") is None
-    return questions(cluster, node) > before
+    return peer_lookup_count(cluster, node) > before
 
 
 def test_lagging_node_reads_missed_writes_from_peers(pair):
@@ -45,7 +45,9 @@ def test_lagging_node_reads_missed_writes_from_peers(pair):
     assert caught.value.response["Error"]["Code"] == "NoSuchBucket"
 
     pair.steer_lanes(first, "resume")
-    wait_until(lambda: not asks(pair, second), SETTLE_SECONDS, "the second node lacks nothing")
+    wait_until(
+        lambda: not queries_peers(pair, second), SETTLE_SECONDS, "the second node lacks nothing"
+    )
 
     pair.steer_lanes(first, "pause")
     writer.put_object(Bucket="late", Key="cut-off", Body=b"small")
@@ -55,6 +57,8 @@ def test_lagging_node_reads_missed_writes_from_peers(pair):
         SETTLE_SECONDS,
         "the second node knows that it is behind",
     )
-    assert asks(pair, second)
+    assert queries_peers(pair, second)
     pair.steer_lanes(first, "resume")
-    wait_until(lambda: not asks(pair, second), SETTLE_SECONDS, "the second node lacks nothing")
+    wait_until(
+        lambda: not queries_peers(pair, second), SETTLE_SECONDS, "the second node lacks nothing"
+    )

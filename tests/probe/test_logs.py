@@ -1,4 +1,4 @@
-"""A request is followed from the id that its client was told, by the logs of all nodes alone."""
+"""A request is traced by its request id through the logs of all nodes."""
 
 import json
 from pathlib import Path

@@ -72,7 +72,7 @@ def _web_pids(cluster):
     }
 
 
-def _forget_peaks(cluster):
+def _reset_peaks(cluster):
     for pid in _web_pids(cluster).values():
         Path(f"/proc/{pid}/clear_refs").write_text("5")
 
@@ -101,7 +101,7 @@ def pair(request, clusters):
 @contextlib.contextmanager
 def _watched(cluster, record_property, bytes_max):
     """Fail when a web process has grown by more than that meanwhile."""
-    _forget_peaks(cluster)
+    _reset_peaks(cluster)
     before = _peaks(cluster)
     yield cluster
     growth = {node_id: peak - before[node_id] for node_id, peak in _peaks(cluster).items()}

@@ -1,4 +1,4 @@
-"""Nodes that are restarted, replaced, removed and restored lose nothing and confuse nobody."""
+"""Nodes are restarted, replaced, removed and restored without data loss."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""Whether an object has arrived in another region, as every node of both says it."""
+"""An object's replication status, as reported by every node of both regions."""
 
 import json
 

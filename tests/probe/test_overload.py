@@ -1,4 +1,4 @@
-"""Too much load and a peer that stands still: what is said is kept, and it passes."""
+"""Overload and a frozen peer: acknowledged writes are kept, and the nodes recover."""
 
 import http.client
 import os

@@ -175,7 +175,7 @@ def test_large_bodies_pass_in_both_directions(s3, bucket, proxy):
 
 
 def test_proxy_does_not_buffer_uploads(region, proxy):
-    """A proxy that first takes a whole body could not tell yet that it is refused."""
+    """A proxy that buffers the whole body could not return the refusal yet."""
     request = sign(region, proxy, "PUT", "/no-such-bucket/key")
     connection = connect(proxy)
     try:

@@ -1,4 +1,4 @@
-"""What is written to one node is read from the others, byte for byte."""
+"""Writes to one node are readable from the others, byte for byte."""
 
 import time
 

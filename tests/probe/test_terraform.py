@@ -83,7 +83,7 @@ SETTINGS = {
 DELETED = {"lifecycle_configuration": "delete_bucket_lifecycle"}
 
 
-def said(answer):
+def without_metadata(answer):
     return {name: value for name, value in answer.items() if name != "ResponseMetadata"}
 
 
@@ -101,7 +101,9 @@ def s3(cluster, east):
 def test_new_bucket_reports_settings_as_unset(s3, bucket):
     codes = {call: code_of(getattr(s3, call), Bucket=bucket) for call in UNSET}
     assert codes == UNSET
-    assert {call: said(getattr(s3, call)(Bucket=bucket)) for call in DEFAULTS} == DEFAULTS
+    assert {
+        call: without_metadata(getattr(s3, call)(Bucket=bucket)) for call in DEFAULTS
+    } == DEFAULTS
 
 
 @pytest.mark.parametrize("name", SETTINGS)
@@ -109,7 +111,7 @@ def test_setting_round_trips_until_deleted(s3, bucket, name):
     argument, document = SETTINGS[name]
     call = f"get_bucket_{name}"
     getattr(s3, f"put_bucket_{name}")(Bucket=bucket, **{argument: document})
-    answer = said(getattr(s3, call)(Bucket=bucket))
+    answer = without_metadata(getattr(s3, call)(Bucket=bucket))
     answer.pop("TransitionDefaultMinimumObjectSize", None)
     assert answer.get(argument, answer) == document
     getattr(s3, DELETED.get(name, f"delete_bucket_{name}"))(Bucket=bucket)
@@ -121,7 +123,7 @@ def test_public_access_block_and_versioning_round_trip(s3, bucket):
     found = s3.get_public_access_block(Bucket=bucket)["PublicAccessBlockConfiguration"]
     assert found == PUBLIC
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
-    assert said(s3.get_bucket_versioning(Bucket=bucket)) == {"Status": "Enabled"}
+    assert without_metadata(s3.get_bucket_versioning(Bucket=bucket)) == {"Status": "Enabled"}
 
 
 def test_replication_configuration_round_trips(s3, bucket, west):

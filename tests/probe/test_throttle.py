@@ -1,4 +1,4 @@
-"""Over a narrow link what is small passes, and a large body goes on where it stopped."""
+"""On a throttled link small changes pass, and a large body resumes where it stopped."""
 
 import statistics
 import time

@@ -1,4 +1,4 @@
-"""Deletes stay deleted, and who was away for too long brings nothing back unasked."""
+"""Deletes stay deleted, and an evicted node restores nothing without approval."""
 
 import re
 

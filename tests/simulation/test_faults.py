@@ -1,4 +1,4 @@
-"""One fault at a time, and what must come of it."""
+"""One fault at a time, and its expected outcome."""
 
 import pytest
 

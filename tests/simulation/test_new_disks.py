@@ -1,4 +1,4 @@
-"""Disks are replaced while others are behind: no confirmed write is out of reach of a majority."""
+"""Disks are replaced while other nodes lag: every majority still has each confirmed write."""
 
 from collections import Counter
 
@@ -19,7 +19,7 @@ MUTANT_SCHEDULES = 60
 WEATHER = Weather(crashes=False, partitions=False, item_failures=0.05, loss=0.05)
 
 
-def played(seed, rules=None):
+def run_schedule(seed, rules=None):
     """Let clients write by majority while nodes are cut off for a moment and lose their disks."""
     region = Region(seed, node_count=(3, 3, 4, 5)[seed % 4], rules=rules, weather=WEATHER)
     workloads.create_photos(region)
@@ -36,7 +36,7 @@ def played(seed, rules=None):
             region.after(begin + delay_seconds, lambda victim=victim: region.lose_disk(victim))
     for _ in range(WRITES):
         region.after(rng.random() * SECONDS, lambda: write(region))
-    region.after(0, lambda: keep_looking(region))
+    region.after(0, lambda: check_repeatedly(region))
     region.run(SECONDS)
     return region
 
@@ -47,10 +47,10 @@ def write(region):
         workloads.one_object(region, "photos", region.rng.choice(nodes))
 
 
-def keep_looking(region):
+def check_repeatedly(region):
     """Check what was confirmed, again and again."""
     confirmed_writes_meet_every_majority(region)
-    region.after(LOOK_SECONDS, lambda: keep_looking(region))
+    region.after(LOOK_SECONDS, lambda: check_repeatedly(region))
 
 
 def confirmed_writes_meet_every_majority(region):
@@ -72,7 +72,7 @@ def has_seen(node, done):
 
 @pytest.mark.parametrize("seed", seeds(150))
 def test_confirmed_writes_survive_new_disks_one_at_a_time(seed):
-    region = played(seed)
+    region = run_schedule(seed)
     region.settle()
     confirmed_writes_meet_every_majority(region)
     aftermath.check_all(region)
@@ -81,7 +81,7 @@ def test_confirmed_writes_survive_new_disks_one_at_a_time(seed):
 def test_schedules_cover_disk_replacement_scenarios():
     happened = Counter()
     for seed in range(20):
-        happened.update(played(seed).happened.keys())
+        happened.update(run_schedule(seed).happened.keys())
     for what in ("new disk", "new disk while joining", "copied from one of several"):
         assert happened[what] >= 5, happened
 
@@ -107,4 +107,4 @@ MUTANTS = {
 def test_mutated_initial_copy_rule_is_caught(name):
     with pytest.raises(AssertionError, match="lack"):
         for seed in range(MUTANT_SCHEDULES):
-            played(seed, MUTANTS[name])
+            run_schedule(seed, MUTANTS[name])

@@ -22,7 +22,7 @@ SCHEDULES = int(os.environ.get("RS3GW_SIM_SCHEDULES", 2 * MUTANT_SCHEDULES))
 SCHEDULES_A_TEST = 25
 
 
-def played(seed, rules=None, workload=forgetting):
+def run_schedule(seed, rules=None, workload=forgetting):
     nodes = 3 + seed % 3 if workload is forgetting else 3
     region = Region(seed, node_count=nodes, rules=rules)
     workload(region)
@@ -38,7 +38,7 @@ def blocks():
 @pytest.mark.parametrize("block", blocks(), ids=lambda block: f"{block[0]}-{block[-1]}")
 def test_deletes_stay_deleted_and_nothing_grows(block):
     for seed in block:
-        region = played(seed)
+        region = run_schedule(seed)
         try:
             aftermath.check_all(region)
         except AssertionError as error:
@@ -48,7 +48,7 @@ def test_deletes_stay_deleted_and_nothing_grows(block):
 def test_schedules_cover_tombstone_scenarios():
     happened = Counter()
     for seed in range(20):
-        happened.update(played(seed).happened.keys())
+        happened.update(run_schedule(seed).happened.keys())
     for what in ("evicted", "told", "joined", "forgotten", "new disk"):
         assert happened[what] >= 5, happened
 
@@ -58,7 +58,7 @@ def test_schedules_cover_tombstone_scenarios():
     "tale", [tales.a_rival_is_on_its_way, tales.half_a_write_and_a_long_absence]
 )
 def test_delete_wins_over_delayed_write(tale, seed):
-    region = played(seed, workload=tale)
+    region = run_schedule(seed, workload=tale)
     aftermath.check_all(region)
     assert not any(key == "a" for node in region.nodes.values() for _, _, key, _ in node.listing())
 
@@ -73,7 +73,7 @@ def by_dot_alone(cut, value):
     return value.stamp.seq <= cut.stable.get(value.stamp.actor, 0)
 
 
-def though_others_are_ahead(cut, value):
+def purge_despite_lag(cut, value):
     """A tombstone goes though changes from before it may be on their way here."""
     return CommonProgress(stable=cut.stable, settled=cut.settled).is_settled(value)
 
@@ -89,7 +89,7 @@ def winner_alone(siblings, is_settled):
     return list(siblings) if best.is_tombstone and is_settled(best) else []
 
 
-def straight_back(known, value):
+def accept_evicted_writes(known, value):
     """What an evicted node brings back goes in."""
     return Fate.SEND if value.is_own else judge(known, value)
 
@@ -102,12 +102,12 @@ MUTANTS = {
     "rivals of a tombstone need not be settled": Rules(forgettable=winner_alone),
     "the log is trimmed by age": Rules(trims=lambda event, stable: True, passed=max),
     "a new disk goes on under the old writer id": Rules(keeps_actor=True),
-    "an evicted node comes straight back": Rules(judge=straight_back),
+    "an evicted node comes straight back": Rules(judge=accept_evicted_writes),
     "an evicted node joins again without a look at what it holds": Rules(reviews=False),
 }
 MUTANTS_OF_TALES = {
     "changes on their way are not waited for": (
-        Rules(is_settled=though_others_are_ahead),
+        Rules(is_settled=purge_despite_lag),
         tales.a_rival_is_on_its_way,
     ),
     "an evicted node is listened to": (
@@ -120,7 +120,7 @@ MUTANTS_OF_TALES = {
 def survived(rules, workload=forgetting):
     for seed in range(MUTANT_SCHEDULES):
         try:
-            aftermath.check_all(played(seed, rules, workload))
+            aftermath.check_all(run_schedule(seed, rules, workload))
         except AssertionError:
             return False
     return True

@@ -1,4 +1,4 @@
-"""Two clusters that a typo in the seeds points at each other never become one."""
+"""Two clusters never merge when a mistyped seed connects them."""
 
 import json
 

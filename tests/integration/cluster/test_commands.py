@@ -71,7 +71,7 @@ def test_leave_and_join_commands_remove_and_readmit_node(seeded, ticker, state_o
 
 def test_leave_waits_for_worker_and_shows_progress(seeded, ticker, monkeypatch):
     seeded("node-2")
-    turns = iter([_moves, lambda: ticker.run(1)])
+    turns = iter([_record_leave_progress, lambda: ticker.run(1)])
     monkeypatch.setattr(leave.clock, "sleep", lambda _: next(turns)())
 
     said = _run("leave")
@@ -81,7 +81,7 @@ def test_leave_waits_for_worker_and_shows_progress(seeded, ticker, monkeypatch):
     assert last == "node-1 has left. Informed nodes: node-2."
 
 
-def _moves():
+def _record_leave_progress():
     LeaveRun.objects.update(step="moving", done=3, total=7, rate_per_second=2)
 
 

@@ -1,4 +1,4 @@
-"""While the membership changes, a majority of the members before and after it is asked for."""
+"""During a membership change, a quorum needs majorities of the old and the new members."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A removed node is shut out under its writer id, knows it, and comes back with another one."""
+"""A removed node is fenced by its writer id and rejoins with a new one."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Heartbeats, gossip, and what silence leads to."""
+"""Heartbeats, gossip and failure detection."""
 
 import threading
 

@@ -1,4 +1,4 @@
-"""A node with a new disk is no member before it has what a majority may have confirmed."""
+"""A node with a new disk becomes a member only after copying all confirmed writes."""
 
 import pytest
 

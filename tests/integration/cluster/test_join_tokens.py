@@ -1,4 +1,4 @@
-"""Members let a node in that has a join token: one node for each token, after an approval."""
+"""Join tokens: each admits one node, after approval."""
 
 from datetime import timedelta
 
@@ -92,7 +92,7 @@ def test_token_admits_only_one_node(seeded, make):
 
 
 def test_token_claimed_concurrently_on_another_member_is_refused(seeded, make):
-    """node-2 has the majority's word for another node, which has not been told here yet."""
+    """node-2 won the vote for another node, and this node does not know yet."""
     (peer,) = seeded("node-2")
     new = Newcomer(make(is_preapproved=True))
     other = fingerprint_of("b" * 64)

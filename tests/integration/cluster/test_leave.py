@@ -1,4 +1,4 @@
-"""Leaving for good, and removing who will not come back."""
+"""Leaving the cluster, and removing failed nodes."""
 
 import pytest
 
@@ -87,7 +87,7 @@ def test_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_of
 
 def test_departed_peer_is_excluded_from_quorum_size(seeded, ticker, state_of):
     two, _ = seeded("node-2", "node-3")
-    left = _says(two, Lifecycle.LEFT)
+    left = _leave_record(two, Lifecycle.LEFT)
 
     deliver(views.receive_leave, "node-2", {"record": left})
 
@@ -99,7 +99,7 @@ def test_departed_peer_is_excluded_from_quorum_size(seeded, ticker, state_of):
 def test_heartbeat_does_not_readmit_departed_peer(seeded, state_of):
     (two,) = seeded("node-2")
     before = two.own.incarnation
-    deliver(views.receive_leave, "node-2", {"record": _says(two, Lifecycle.LEFT)})
+    deliver(views.receive_leave, "node-2", {"record": _leave_record(two, Lifecycle.LEFT)})
 
     answer = deliver(views.receive_heartbeat, "node-2", {"incarnation": before + 1})
 
@@ -148,6 +148,6 @@ def test_leave_fails_when_clustering_is_off(settings):
             change()
 
 
-def _says(peer, lifecycle):
+def _leave_record(peer, lifecycle):
     word = {**peer.own.to_json(), "incarnation": peer.own.incarnation + 1}
     return {**word, "state": lifecycle.value, "status": "left", "is_member": False}

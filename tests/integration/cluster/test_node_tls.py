@@ -1,4 +1,4 @@
-"""The cluster port over TLS: who gets in with which certificate, and whom a node talks to."""
+"""TLS on the cluster port: client and server certificate checks."""
 
 import http.client
 import ssl
@@ -80,7 +80,7 @@ def caller(settings):
     return PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
 
 
-def ask(port, headers, context=None):
+def send_ping(port, headers, context=None):
     """Send a signed ping as another node does; return status and text of the answer."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
     if context is not None:
@@ -102,16 +102,16 @@ def test_required_tls_demands_matching_member_certificate(region, use, listen, c
     def signed():
         return caller.headers("GET", PING)
 
-    assert ask(port, signed(), client_of(own)) == (200, '{"node_id": "node-1"}')
-    assert ask(port, signed())[0] == 400, "a plain connection"
+    assert send_ping(port, signed(), client_of(own)) == (200, '{"node_id": "node-1"}')
+    assert send_ping(port, signed())[0] == 400, "a plain connection"
     for folder, shows, whose in (
         (own, False, "no certificate"),
         (other, True, "the certificate of node-3"),
         (abroad, True, "no certificate of a node"),
     ):
-        status, text = ask(port, signed(), client_of(folder, shows_certificate=shows))
+        status, text = send_ping(port, signed(), client_of(folder, shows_certificate=shows))
         assert (status, "WrongCertificate" in text, whose in text) == (401, True, True)
-    assert ask(port, {}, client_of(own))[0] == 401, "a certificate replaces no signature"
+    assert send_ping(port, {}, client_of(own))[0] == 401, "a certificate replaces no signature"
 
 
 def test_expired_or_untrusted_certificate_fails_handshake(region, use, listen, caller, tmp_path):
@@ -123,7 +123,7 @@ def test_expired_or_untrusted_certificate_fails_handshake(region, use, listen, c
 
     for context, why in ((ended, "expired"), (stranger, "unknown ca")):
         with pytest.raises(ssl.SSLError, match=why):
-            ask(port, caller.headers("GET", PING), context)
+            send_ping(port, caller.headers("GET", PING), context)
 
 
 def test_client_verifies_peer_identity_and_resumes_tls_session(use, listen):
@@ -156,10 +156,10 @@ def test_optional_tls_accepts_both_tls_and_plaintext(region, use, listen, caller
     use("optional")
     port = listen()
 
-    assert ask(port, caller.headers("GET", PING))[0] == 200
-    assert ask(port, caller.headers("GET", PING), client_of(region.issue("node-2")))[0] == 200
+    assert send_ping(port, caller.headers("GET", PING))[0] == 200
+    assert send_ping(port, caller.headers("GET", PING), client_of(region.issue("node-2")))[0] == 200
     other = client_of(region.issue("node-3"))
-    assert ask(port, caller.headers("GET", PING), other)[0] == 401, "it lies"
+    assert send_ping(port, caller.headers("GET", PING), other)[0] == 401, "it lies"
     assert PeerClient(plain).request("GET", PING).status == 200
     assert PeerClient(f"127.0.0.1:{port}").request("GET", PING).status == 200
     found = connections.connect(f"127.0.0.1:{port}", is_member=True, timeout_seconds=5)
@@ -216,14 +216,14 @@ def test_nodes_stay_connected_during_ca_rotation(region, use, listen, caller):
     after = client_of(region.issue("node-2"))
 
     # The port trusts the old authority only; then it has a new certificate, and clients have not.
-    assert ask(old, caller.headers("GET", PING), after)[0] == 200
+    assert send_ping(old, caller.headers("GET", PING), after)[0] == 200
     use("require")
     new = listen()
-    assert ask(new, caller.headers("GET", PING), before)[0] == 200
-    assert ask(new, caller.headers("GET", PING), after)[0] == 200
+    assert send_ping(new, caller.headers("GET", PING), before)[0] == 200
+    assert send_ping(new, caller.headers("GET", PING), after)[0] == 200
 
     region.authority = region.authority.without_former()
     use("require")
     with pytest.raises(ssl.SSLError):
-        ask(listen(), caller.headers("GET", PING), before)
-    assert ask(listen(), caller.headers("GET", PING), after)[0] == 200
+        send_ping(listen(), caller.headers("GET", PING), before)
+    assert send_ping(listen(), caller.headers("GET", PING), after)[0] == 200

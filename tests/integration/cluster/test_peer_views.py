@@ -1,4 +1,4 @@
-"""The cluster port: who may speak, and what a member is answered."""
+"""The cluster port: authentication and responses to members."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""Two ports, two kinds of callers: neither gets in where the other belongs."""
+"""The S3 port and the cluster port reject each other's callers."""
 
 import http.client
 import itertools

@@ -1,4 +1,4 @@
-"""Silent peers are asked about through others; who sees whom is known everywhere."""
+"""Indirect probes of silent peers, and the shared reachability matrix."""
 
 from datetime import timedelta
 

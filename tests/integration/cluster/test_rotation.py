@@ -1,4 +1,4 @@
-"""The cluster secret is replaced by steps that the members see of each other."""
+"""The cluster secret is rotated in steps that wait for all members."""
 
 import io
 import sys
@@ -17,7 +17,7 @@ from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
 
 
-def say(*args):
+def run_command(*args):
     out = io.StringIO()
     call_command("cluster_secret", *args, stdout=out)
     return out.getvalue()
@@ -33,21 +33,21 @@ def ping(secret):
 def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, settings):
     (peer,) = seeded("node-2")
     old = settings.RS3GW_CLUSTER_SECRET
-    assert "All members sign with RS3GW_CLUSTER_SECRET" in say("status")
+    assert "All members sign with RS3GW_CLUSTER_SECRET" in run_command("status")
 
     def peer_says(use):
         metadata = {"rs3gw.secrets": use.to_label()}
         peer.learn(record("node-2", peer.own.incarnation + 1, metadata=metadata))
         ticker.run(2)  # One to hear it, one to act on it.
 
-    say("rotate")
+    run_command("rotate")
     newest = secret_rotation.progress().newest
     first = ClusterSecret.objects.exclude(name=newest).get().name
     told = [data["sections"]["secrets"] for _, data in peer.received if "sections" in data]
     assert {each["name"] for each in told[-1]} == {first, newest}
     assert old not in str(told)
     with pytest.raises(CommandError, match="not finished"):
-        say("rotate")
+        run_command("rotate")
 
     ticker.gossip()
     assert conf.keys.signing() == old, "node-2 does not have the new one yet"
@@ -57,13 +57,13 @@ def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, sett
     new = conf.keys.signing()
     assert new != old
     assert (ping(old), ping(new)) == (200, 200)
-    assert ["node-2", "yes", first] in [line.split() for line in say("status").splitlines()]
+    assert ["node-2", "yes", first] in [line.split() for line in run_command("status").splitlines()]
 
     peer_says(Use(newest, newest))
     assert ping(old) == 200, "a request may be on its way"
     ClusterSecret.objects.filter(name=first).update(ends_at_ms=1)
     assert (ping(old), ping(new), ping("x" * 64)) == ("SecretReplaced", 200, "NotAPeer")
-    assert "The rotation is finished" in say("status")
+    assert "The rotation is finished" in run_command("status")
 
 
 def test_secret_can_be_rotated_in_admin_and_by_rest(seeded, client):
@@ -82,19 +82,19 @@ def test_secret_can_be_rotated_in_admin_and_by_rest(seeded, client):
 
 def test_node_that_missed_rotation_accepts_secret_manually(seeded, settings, monkeypatch):
     seeded()
-    say("rotate")
-    carried = say("export")
+    run_command("rotate")
+    carried = run_command("export")
     ClusterSecret.objects.all().delete()
     selectors.read()
     assert conf.keys.signing() == settings.RS3GW_CLUSTER_SECRET
 
     monkeypatch.setattr(sys, "stdin", io.StringIO(carried))
-    say("take")
+    run_command("take")
     assert conf.keys.signing() != settings.RS3GW_CLUSTER_SECRET
     for text in ("nonsense", "[]", '[{"name": "abcdefgh", "sealed": "v1.x"}]'):
         monkeypatch.setattr(sys, "stdin", io.StringIO(text))
         with pytest.raises(CommandError, match="cluster_secret export"):
-            say("take")
+            run_command("take")
 
 
 def test_node_joined_by_token_signs_with_granted_secret(settings, tmp_path):

@@ -1,4 +1,4 @@
-"""From a start to an active member."""
+"""Node startup, up to active membership."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""How a new node uses its join token, with a pretended member."""
+"""How a new node uses its join token, against a fake member."""
 
 import http.client
 import json
@@ -36,7 +36,7 @@ class Member:
         return PeerResponse(200, http.client.HTTPMessage(), json.dumps(found).encode())
 
 
-def lets_in(body, *, token=TOKEN, cluster_id=None, **more):
+def grant_response(body, *, token=TOKEN, cluster_id=None, **more):
     """Answer as a member does that hands the secret over."""
     given = {
         "cluster_secret": SECRET,
@@ -72,15 +72,15 @@ def member(monkeypatch, settings, tmp_path):
     return made
 
 
-def enter(said=None, seeds=("node-2:9001",), token=TOKEN):
+def join_with_token(said=None, seeds=("node-2:9001",), token=TOKEN):
     return token_join.enter(token, seeds, report=(said if said is not None else []).append)
 
 
 def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
-    member.answers = [WAITING, WAITING, lets_in]
+    member.answers = [WAITING, WAITING, grant_response]
     said = []
 
-    given = enter(said)
+    given = join_with_token(said)
 
     assert given.secret(settings.SECRET_KEY) == SECRET
     assert join_grant.load(tmp_path) == given
@@ -95,8 +95,8 @@ def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
 
 def test_node_adopts_replication_settings_of_region(member, tmp_path, monkeypatch):
     region = {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3", "NEWER": "1"}
-    member.answers = [lambda body: lets_in(body, settings=region)]
-    enter()
+    member.answers = [lambda body: grant_response(body, settings=region)]
+    join_with_token()
     given = join_grant.load(tmp_path).settings
     assert given == {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3"}
 
@@ -115,30 +115,32 @@ def test_node_adopts_replication_settings_of_region(member, tmp_path, monkeypatc
 
 def test_node_with_conflicting_replication_mode_does_not_join(member, monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_REPLICATION_MODE", "async")
-    member.answers = [lambda body: lets_in(body, settings={"RS3GW_REPLICATION_MODE": "quorum"})]
+    member.answers = [
+        lambda body: grant_response(body, settings={"RS3GW_REPLICATION_MODE": "quorum"})
+    ]
     with pytest.raises(ClusterConflict, match="MODE is async on this node and quorum in the reg"):
-        enter()
+        join_with_token()
     assert not join_grant.is_kept(tmp_path)
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE")
-    enter()
+    join_with_token()
     assert len({body["public_key"] for _, body in member.asked}) == 1
 
 
 def test_repeated_join_reuses_public_key(member):
     member.answers = [WAITING, refusal(409, "NodeIdTaken", "Give another name.")]
     with pytest.raises(TokenRefused, match="another name"):
-        enter()
-    member.answers = [lets_in]
-    enter()
+        join_with_token()
+    member.answers = [grant_response]
+    join_with_token()
 
     assert len({body["public_key"] for _, body in member.asked}) == 1
 
 
 def test_join_falls_back_to_next_seed(member):
-    member.answers = [PeerUnreachable("node-2:9001 does not answer"), lets_in]
+    member.answers = [PeerUnreachable("node-2:9001 does not answer"), grant_response]
 
-    assert enter(seeds=["node-2:9001", "node-3:9001"]).region == "us-east-1"
+    assert join_with_token(seeds=["node-2:9001", "node-3:9001"]).region == "us-east-1"
     assert [address for address, _ in member.asked] == ["node-2:9001", "node-3:9001"]
 
 
@@ -146,7 +148,7 @@ def test_unknown_token_is_retried_briefly_then_refused(member):
     member.answers = [refusal(401, "NoSuchToken", "No such token here.")]
 
     with pytest.raises(TokenRefused, match="No such token here"):
-        enter()
+        join_with_token()
     assert len(member.asked) > 5
 
 
@@ -154,54 +156,54 @@ def test_join_fails_when_no_seed_responds(member):
     member.answers = [PeerUnreachable("node-2:9001 does not answer")]
 
     with pytest.raises(TokenRefused, match="does not answer"):
-        enter()
+        join_with_token()
 
 
 def test_join_is_retried_while_member_cannot_decide(member):
-    member.answers = [refusal(503, "NotNow", "No majority.")] * 100 + [lets_in]
+    member.answers = [refusal(503, "NotNow", "No majority.")] * 100 + [grant_response]
 
-    assert enter().region == "us-east-1"
+    assert join_with_token().region == "us-east-1"
 
 
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (lambda body: lets_in(body, token="x" * 43), "not encrypted by a member"),
-        (lambda body: lets_in(body, cluster_id="other"), "does not match the secret"),
-        (lambda body: {**lets_in(body), "public_key": "zz"}, "not encrypted by a member"),
+        (lambda body: grant_response(body, token="x" * 43), "not encrypted by a member"),
+        (lambda body: grant_response(body, cluster_id="other"), "does not match the secret"),
+        (lambda body: {**grant_response(body), "public_key": "zz"}, "not encrypted by a member"),
     ],
 )
 def test_unauthentic_join_response_is_rejected(member, tmp_path, answer, said):
     member.answers = [answer]
 
     with pytest.raises(TokenRefused, match=said):
-        enter()
+        join_with_token()
     assert not join_grant.is_kept(tmp_path)
 
 
 def test_join_preconditions_are_checked_before_any_request(member, settings):
     with pytest.raises(BadToken):
-        enter(token="rs3gw-join.short")
+        join_with_token(token="rs3gw-join.short")
     with pytest.raises(ClusterConflict, match="--seed"):
-        enter(seeds=[])
+        join_with_token(seeds=[])
 
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "127.0.0.1:9001"
     with pytest.raises(ClusterConflict, match="cannot reach this node"):
-        enter()
+        join_with_token()
 
     settings.RS3GW_CLUSTER_ENABLED = False
     joining.start()
     assert Node.objects.filter(is_self=True).exists()
     with pytest.raises(ClusterConflict, match="run standalone"):
-        enter()
+        join_with_token()
 
     settings.RS3GW_CLUSTER_SECRET = SECRET
     with pytest.raises(ClusterConflict, match="needs no token"):
-        enter()
+        join_with_token()
 
 
 def test_join_command_requires_token_and_joins_new_node(member, settings):
-    member.answers = [lets_in]
+    member.answers = [grant_response]
     out = StringIO()
     with pytest.raises(CommandError, match="join_token create"):
         call_command("join")

@@ -1,4 +1,4 @@
-"""The way out: real sockets on loopback."""
+"""The peer HTTP client, with real sockets on loopback."""
 
 import socket
 import threading
@@ -48,7 +48,7 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-def _answers(path, body):
+def _default_response(path, body):
     if path == "/teapot":
         return 418, b'{"code": "Teapot"}', None
     if path == "/broken":
@@ -61,7 +61,7 @@ def _answers(path, body):
 @pytest.fixture
 def server():
     made = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    made.seen, made.connections, made.answers = [], 0, _answers
+    made.seen, made.connections, made.answers = [], 0, _default_response
     made.daemon_threads = True
     thread = threading.Thread(target=made.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()

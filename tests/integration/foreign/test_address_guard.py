@@ -1,4 +1,4 @@
-"""Neither who names a region's endpoint nor who answers for it can send a node astray."""
+"""Neither DNS nor a response can redirect a node from a region's endpoint."""
 
 import socket
 import threading

@@ -1,4 +1,4 @@
-"""A node keeps its large bodies at any provider, and none counts as kept that is not there."""
+"""Large bodies at every provider: only verified uploads count as stored."""
 
 import hashlib
 import os
@@ -50,7 +50,7 @@ def read(entry):
     return b"".join(bodies.open_body(entry))
 
 
-def kept(server):
+def stored_bodies(server):
     found = server.buckets["bodies"].items()
     return {key.rpartition("/")[2]: rows[-1].body for key, rows in found if rows and "/b" in key}
 
@@ -63,7 +63,7 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
     server.lost_answers = ["CompleteMultipartUpload"]
     entries = {data: put(key, data) for key, data in (("small", DATA), ("large", large))}
     assert [read(entry) == data for data, entry in entries.items()] == [True, True]
-    assert set(kept(server)) == {
+    assert set(stored_bodies(server)) == {
         entry.sha256 or hashlib.sha256(large).hexdigest() for entry in entries.values()
     }
     assert not any(blobs.has_file(entry.sha256) for entry in entries.values())
@@ -85,7 +85,7 @@ def test_corrupt_file_is_not_uploaded(keep, monkeypatch, size_bytes):
     rotten.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     with pytest.raises(BodyStoreRefused):
         s3_bodies.take(sha256, rotten)
-    assert kept(server) == {}
+    assert stored_bodies(server) == {}
     rotten.unlink()
 
 
@@ -97,4 +97,4 @@ def test_body_corrupted_by_endpoint_stays_local(keep, name):
     entry = put("damaged", DATA)
     assert read(entry) == DATA
     assert blobs.has_file(entry.sha256)
-    assert entry.sha256 not in kept(server)
+    assert entry.sha256 not in stored_bodies(server)

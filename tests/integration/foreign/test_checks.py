@@ -1,4 +1,4 @@
-"""The connection test finds out what works by doing it, and leaves nothing behind."""
+"""The connection test exercises each feature and cleans up."""
 
 import json
 from io import StringIO

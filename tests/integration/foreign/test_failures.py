@@ -1,4 +1,4 @@
-"""What a region refuses stops as much as it must, and says why; what is in doubt is looked at."""
+"""S3 region failures stop only what they must and are reported; unconfirmed keys are rechecked."""
 
 import contextlib
 
@@ -15,7 +15,7 @@ def link():
     return PeerLink.objects.get(destination="far")
 
 
-def look():
+def recheck_keys():
     """Let every noted key be due, and look at them."""
     UnconfirmedKey.objects.update(next_look_at=clock.utcnow())
     return key_rechecks.recheck_due()
@@ -75,11 +75,13 @@ def test_key_sent_without_quorum_is_rechecked(far, monkeypatch):
     far.put("k", b"one")
     far.send()
     assert far.read("k") == b"one"
-    assert look() == 0
+    assert recheck_keys() == 0
     # Another node, which this one could not ask, had sent its state before it came back.
-    far.client.put_object(Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=copy_of(far, 1))
+    far.client.put_object(
+        Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=replica_metadata(far, 1)
+    )
     monkeypatch.setattr(quorum_reads, "claimed", claimed)
-    assert look() == 1
+    assert recheck_keys() == 1
     assert far.read("k") == b"one"
     assert not UnconfirmedKey.objects.exists()
 
@@ -90,16 +92,18 @@ def test_older_concurrent_copy_from_another_region_is_overwritten(far):
     far.put("k", b"newer")
     far.send()
     # It had looked before this one sent, and was slower.
-    far.client.put_object(Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=copy_of(far, 1))
-    assert look() == 0
+    far.client.put_object(
+        Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=replica_metadata(far, 1)
+    )
+    assert recheck_keys() == 0
     assert far.read("k") == b"newer"
-    assert look() == 1
+    assert recheck_keys() == 1
     assert not UnconfirmedKey.objects.exists()
 
 
 def test_newer_remote_copy_unknown_to_this_node_is_kept(far):
     far.put("k", b"ours")
-    later = copy_of(far, hlc.pack(clock.now_ms() + 5000))
+    later = replica_metadata(far, hlc.pack(clock.now_ms() + 5000))
     far.client.create_bucket(Bucket=far.bucket.name)
     far.client.put_object(Bucket=far.bucket.name, Key="k", Body=b"later", Metadata=later)
     far.send()
@@ -110,7 +114,7 @@ def test_newer_remote_copy_unknown_to_this_node_is_kept(far):
     assert UnconfirmedKey.objects.get().key == "k"
 
 
-def copy_of(far, stamp):
+def replica_metadata(far, stamp):
     """Return the metadata of a copy that a node sent which this one does not know."""
     identity = Identity(actor=4096, seq=9, hlc=stamp, version_id="null", content="0" * 64)
     return {IDENTITY_NAME: identity.to_text()}

@@ -1,4 +1,4 @@
-"""A bucket of an S3 server of any make is brought here, and can be used while it comes."""
+"""Importing a bucket from any S3 server while clients use it."""
 
 import hashlib
 from io import StringIO
@@ -36,12 +36,12 @@ def origin(node, server, request):
     return far
 
 
-def begin(origin, **options):
+def start_import(origin, **options):
     wanted = Options(source=origin.name, **options)
     return import_jobs.start(bucket="here", region="far", options=wanted, author="ann")
 
 
-def go_on(job):
+def run_import(job):
     """Work on an import until it waits for somebody or is over."""
     for _ in range(10):
         job.refresh_from_db()
@@ -109,12 +109,12 @@ def test_bucket_is_usable_during_import(origin):
     for key in ("changed", "deleted", "late", "overwritten"):
         origin.put(key, b"old")
     large, tag = put_large(origin, "large")
-    job = begin(origin)
+    job = start_import(origin)
     with pytest.raises(ControlError, match="already running"):
-        begin(origin)
+        start_import(origin)
     s3 = use_early(origin)
 
-    job = go_on(job)
+    job = run_import(job)
     assert (job.state, job.phase) == ("running", "ready")
     assert "finish" in import_jobs.advice_of(job)
     assert job.total_objects == job.done_objects == 6
@@ -132,7 +132,7 @@ def test_bucket_is_usable_during_import(origin):
     origin.put("added", b"added")
     origin.client.delete_object(Bucket=origin.name, Key="late")
     import_jobs.finish(job, author="ann")
-    job = go_on(job)
+    job = run_import(job)
     assert job.state == "done"
     assert (read("changed"), read("added"), read("late")) == (b"newer", b"added", b"old")
     assert (read("overwritten"), read("deleted")) == (b"new", None)
@@ -149,7 +149,7 @@ def test_read_succeeds_during_concurrent_import_of_same_object(origin, monkeypat
         raise KeyClaimed
 
     origin.put("wanted", b"old")
-    begin(origin)
+    start_import(origin)
     monkeypatch.setattr(read_through, "import_version", is_busy)
     read_through.forget()
 
@@ -172,10 +172,10 @@ def test_versions_are_imported_once_in_order_with_bucket_encryption(origin):
     origin.client.delete_object(Bucket=origin.name, Key="k")
     origin.put("other", b"x")
     large, tag = put_large(origin, "large")
-    job = go_on(begin(origin, has_versions=True, bytes_per_second=10**9))
+    job = run_import(start_import(origin, has_versions=True, bytes_per_second=10**9))
     assert read("k") is None
     import_jobs.finish(job, author="ann")
-    assert go_on(job).state == "done"
+    assert run_import(job).state == "done"
     assert (read("other"), read("large"), entry_of("large").etag) == (b"x", large, tag)
     assert {entry_of(key).headers.encryption["alg"] for key in ("other", "large")} == {"AES256"}
     found = ObjectVersion.objects.filter(key="k").order_by("hlc")
@@ -189,9 +189,9 @@ def test_versions_are_imported_once_in_order_with_bucket_encryption(origin):
 
 def test_import_can_be_paused_resumed_and_cancelled(origin):
     origin.put("k", b"x")
-    job = begin(origin)
+    job = start_import(origin)
     controls.pause(job, author="ann")
-    assert go_on(job).state == "paused" and read("k") is None
+    assert run_import(job).state == "paused" and read("k") is None
     controls.resume(job, author="ann")
     origin.client.delete_object(Bucket=origin.name, Key="k")
     origin.client.delete_bucket(Bucket=origin.name)
@@ -201,7 +201,7 @@ def test_import_can_be_paused_resumed_and_cancelled(origin):
     with pytest.raises(ControlError, match="here is being imported"):
         region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))
     controls.cancel(job, author="ann")
-    assert go_on(job).state == "cancelled"
+    assert run_import(job).state == "cancelled"
 
 
 def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, tmp_path):
@@ -210,14 +210,14 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
     answer = admin_client.post("/api/imports/", asked, content_type="application/json")
     assert answer.status_code == 201, answer.content
     assert answer.json()["options"]["reads_through"] is True
-    job = go_on(import_jobs.find("here"))
+    job = run_import(import_jobs.find("here"))
     assert "finish" in admin_client.get("/api/imports/here/").json()["advice"]
     [work] = [one for one in admin_client.get("/api/work/").json() if "here" in one["title"]]
     assert work["actions"] == ["finish", "pause", "cancel"]
     page = admin_client.post("/admin/work/finish/", {"work": work["work_id"]}, follow=True)
     assert "last differences" in page.content.decode()
     assert admin_client.post("/api/imports/here/finish/").status_code == 200
-    assert go_on(job).state == "done"
+    assert run_import(job).state == "done"
     secret = tmp_path / "secret"
     secret.write_text("another secret")
     said = StringIO()
@@ -230,7 +230,7 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
 
 def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
     origin.put("private", b"of the first owner")
-    job = begin(origin)
+    job = start_import(origin)
     for owner, is_served in (("root", True), ("bob", False)):
         bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
         assert import_jobs.advice_of(job).endswith("was deleted. Cancel the import.")
@@ -243,7 +243,7 @@ def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
 
 
 def test_import_into_deleted_bucket_removes_source_region(origin):
-    begin(origin)
+    start_import(origin)
     bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
     region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))
     assert not ReplicationRegion.objects.exists()

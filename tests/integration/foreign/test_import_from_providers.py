@@ -1,4 +1,4 @@
-"""A bucket is imported from every provider with all that it has there."""
+"""Importing a bucket with all its data from every provider."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from replication.regions.importing.core.import_plan import Options
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.foreign.standins import PROVIDERS
-from tests.integration.foreign.test_import import entry_of, go_on, put_large, read
+from tests.integration.foreign.test_import import entry_of, put_large, read, run_import
 
 CROWDED = {"notes": "n" * 1945}
 
@@ -24,7 +24,7 @@ def test_bucket_is_imported_from_every_provider(connect, name):
     job = import_jobs.start(
         bucket="here", region="far", options=Options(source="photos"), author="ann"
     )
-    assert (go_on(job).phase, job.causes) == ("ready", {})
+    assert (run_import(job).phase, job.causes) == ("ready", {})
     assert (read("copied"), read("crowded"), read("large")) == (b"hello", b"crowded", large)
     assert entry_of("copied").headers.metadata == {"color": "blue"}
     assert entry_of("crowded").headers.metadata == CROWDED
@@ -44,8 +44,8 @@ def test_corrupt_large_download_is_fetched_again(connect):
     job = import_jobs.start(
         bucket="here", region="far", options=Options(source="photos"), author="ann"
     )
-    assert go_on(job).causes == {"cannot be read there": 1}
+    assert run_import(job).causes == {"cannot be read there": 1}
     assert read("large") is None
     import_jobs.finish(job, author="ann")
-    assert go_on(job).state == "done"
+    assert run_import(job).state == "done"
     assert (read("large"), entry_of("large").etag) == (large, tag)

@@ -1,4 +1,4 @@
-"""Jobs find out what an S3 region holds, mend what it lacks, and leave alone what is not theirs."""
+"""Verify jobs compare and repair an S3 region, and spare third-party objects."""
 
 import json
 from io import StringIO
@@ -141,14 +141,14 @@ def test_replicas_from_another_source_bucket_are_kept(copied):
     assert texts(copied, name) == {**ALL, "film": "old"}
 
 
-def forget(key):
+def delete_without_tombstone(key):
     """Delete a key here so long ago that nothing tells of it."""
     ObjectVersion.objects.filter(key=key).delete()
     ReplicationEventRecord.objects.all().delete()
 
 
 def test_repair_deletes_replica_after_tombstone_expired(copied):
-    forget("b")
+    delete_without_tombstone("b")
     assert verify().causes == {"deleted_here": 1}
     assert verify(repairs=True).repaired == 1
     copied.send()
@@ -162,7 +162,7 @@ def test_archive_retaining_deleted_objects_verifies_as_equal(copied):
     rule_writes.save_rule(
         name="out", bucket=copied.bucket.name, region=region, delete_markers=False
     )
-    forget("b")
+    delete_without_tombstone("b")
     assert verify(repairs=True).is_equal
     assert texts(copied) == ALL
 
@@ -221,7 +221,7 @@ def test_large_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
     for number in range(5):
         copied.client.put_object(Bucket=copied.bucket.name, Key=f"b{number}", Body=b"theirs")
     copied.client.delete_object(Bucket=copied.bucket.name, Key="d")
-    forget("c")
+    delete_without_tombstone("c")
     job = verify(repairs=True)
     assert (job.causes, job.done_objects) == ({"deleted_here": 1, "missing_there": 1}, 3)
     copied.send()
@@ -272,7 +272,7 @@ def edit(far, wanted, left=None, **options):
 
 
 def test_only_own_replicas_are_removed_when_rule_stops_matching(copied):
-    """Finds: deleting by name what somebody wrote, or copied, over a copy."""
+    """Catches deleting by key an object that was written or copied over a replica."""
     name = copied.bucket.name
     copied.client.put_object(Bucket=name, Key="c", Body=b"theirs")
     copied.client.copy_object(Bucket=name, Key="d", CopySource={"Bucket": name, "Key": "a"})

@@ -1,4 +1,4 @@
-"""A bandwidth limit holds within a request too; the clock is the test's own."""
+"""Bandwidth limits apply within a request too; uses a fake clock."""
 
 import os
 

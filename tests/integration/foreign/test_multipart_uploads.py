@@ -1,4 +1,4 @@
-"""Large objects: the same parts there as here, and none of them sent twice."""
+"""Replicating large objects: part boundaries are kept and no part is sent twice."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""What providers document otherwise than Amazon S3 does not keep objects from arriving whole."""
+"""Objects arrive intact despite providers' documented differences from Amazon S3."""
 
 import os
 
@@ -16,7 +16,7 @@ MIB = 2**20
 CROWDED = {"notes": "n" * 1945}
 
 
-def known(far):
+def read_capabilities(far):
     return endpoint_features.read(far.server.url)
 
 
@@ -34,7 +34,7 @@ def test_every_kind_of_object_arrives_at_every_provider(connect, name):
     assert far.shown("crowded").body == b"crowded"
     assert far.shown("crowded").headers["x-amz-meta-notes"] == CROWDED["notes"]
     assert far.shown("film").body == b"".join(uneven.values())
-    assert far.shown("tagged").tags == ({"team": "red"} if known(far).tags else {})
+    assert far.shown("tagged").tags == ({"team": "red"} if read_capabilities(far).tags else {})
     before = far.server.received_bytes
     far.put("tagged", b"hello again")
     # The same bytes, so the note beside it has the same name.
@@ -71,7 +71,7 @@ def test_connection_test_detects_provider_capabilities(connect, name):
     assert "failed" not in {check["verdict"] for check in test.checks}, test.checks
     assert found["tags"]["verdict"] == ("ok" if provider.has_tagging else "warning")
     assert (provider.location or "can be created") in found["bucket"]["found"]
-    now = known(far)
+    now = read_capabilities(far)
     assert (now.tags, now.versioning) == (provider.has_tagging, provider.has_versioning)
     assert now.sha256 == (name != "B2")
     assert now.uneven_parts != provider.has_equal_parts

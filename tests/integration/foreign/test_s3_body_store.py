@@ -1,4 +1,4 @@
-"""Bodies lie as files or at an S3 endpoint, and nobody who reads or writes can tell."""
+"""Storing bodies at an S3 endpoint is transparent to readers and writers."""
 
 import contextlib
 import hashlib

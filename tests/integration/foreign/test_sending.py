@@ -1,4 +1,4 @@
-"""What is written here arrives at an S3 server of any make, as it is here."""
+"""Writes replicate unchanged to any S3 server."""
 
 import hashlib
 import secrets

@@ -1,4 +1,4 @@
-"""What was sent counts when the endpoint has it: not sooner, and not twice."""
+"""An upload counts as delivered once, and only when the endpoint has it."""
 
 import os
 

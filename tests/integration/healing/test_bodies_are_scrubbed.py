@@ -1,4 +1,4 @@
-"""A body that is not what its name says is never served, set aside, and replaced."""
+"""A body that does not match its hash is never served; it is quarantined and replaced."""
 
 import errno
 import json
@@ -27,7 +27,7 @@ def _hurried(settings):
     settings.RS3GW_SCRUB_TRANQUILITY = 0
 
 
-def spoil(sha256, change):
+def corrupt_file(sha256, change):
     path = blobs.file_path(sha256)
     data = bytearray(path.read_bytes())
     change(data)
@@ -56,7 +56,7 @@ def heal():
 def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, change):
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
-    spoil(sha256, change)
+    corrupt_file(sha256, change)
     assert bodies.local_file(entry, 0, len(data)) is None
     with pytest.raises(BodyLost) as caught:
         list(bodies.open_body(entry))
@@ -78,7 +78,7 @@ def test_corrupt_byte_in_file_is_never_served(region, put, start):
     sha256, data, entry = put("a")
     with bodies.local_file(entry, 0, len(data)) as file:
         assert file.read() == data
-    spoil(sha256, flip)
+    corrupt_file(sha256, flip)
     assert bodies.local_file(entry, start, 1000) is None
     with pytest.raises(BodyLost):
         list(bodies.open_body(entry, start, 1000))
@@ -123,7 +123,7 @@ def test_failed_read_continues_from_another_replica(region, put, monkeypatch):
 
 def test_standalone_node_raises_and_reports_lost_body(region, put):
     sha256, _, entry = put("a")
-    spoil(sha256, flip)
+    corrupt_file(sha256, flip)
     run_scrub()
     assert not blobs.has_file(sha256)
     with pytest.raises(BodyLost):
@@ -145,8 +145,8 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     (other,) = region.add("node-2")
     written = [put("small", 100), put("rotten"), put("sound"), put("rotten too")]
     other.take(*(body[:2] for body in written))
-    spoil(written[1][0], flip)
-    spoil(written[3][0], flip)
+    corrupt_file(written[1][0], flip)
+    corrupt_file(written[3][0], flip)
     InlineBody.objects.filter(sha256=written[0][0]).update(data=b"x" * 100)
     job = run_scrub()
     assert (job.state, job.done_bodies, job.damaged_bodies) == (JobState.DONE, 4, 3)
@@ -176,7 +176,7 @@ def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
 
 def test_file_replaced_during_scrub_is_not_quarantined(region, put):
     sha256, data, _ = put("a")
-    spoil(sha256, flip)
+    corrupt_file(sha256, flip)
     reading = body_upkeep.read_file(sha256)
     assert reading.problem
     blobs.stage([data]).install()
@@ -207,7 +207,7 @@ def test_scrub_sleeps_in_proportion_to_its_work(region, put, settings, monkeypat
 
 def test_scrub_command_runs_immediately_and_reports(region, put):
     sha256, _, _ = put("a")
-    spoil(sha256, flip)
+    corrupt_file(sha256, flip)
     out = StringIO()
     call_command("scrub", "--now", "--json", stdout=out)
     found = json.loads(out.getvalue())

@@ -1,4 +1,4 @@
-"""Bodies come to where they belong, and none goes before enough others have it."""
+"""Bodies move to their holders; a replica is dropped only when enough others exist."""
 
 import pytest
 
@@ -19,7 +19,7 @@ from rs3gw.storage.models import InlineBody, MultipartUpload
 from tests.integration.healing.region import Member
 
 
-def held_here(monkeypatch, *, others=()):
+def place_bodies(monkeypatch, *, others=()):
     """Let every body belong here, or only to these others."""
     names = list(others) or ["node-1", "node-2"]
     for module in (
@@ -50,7 +50,7 @@ def lose(sha256):
 
 
 def test_missing_body_is_fetched_from_peer(region, put, monkeypatch):
-    held_here(monkeypatch)
+    place_bodies(monkeypatch)
     _, third = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     third.take((sha256, data))
@@ -72,7 +72,7 @@ def test_missing_inline_body_is_fetched_from_peer(region, put, monkeypatch):
 
 
 def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
-    held_here(monkeypatch)
+    place_bodies(monkeypatch)
     liar, honest = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     liar.take((sha256, bytes(len(data))))
@@ -89,7 +89,7 @@ def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
 
 
 def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
-    held_here(monkeypatch)
+    place_bodies(monkeypatch)
     one, two = region.add("node-2", "node-3")
     common, rare = put("common"), put("rare")
     one.take(common[:2], rare[:2])
@@ -104,7 +104,7 @@ def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
 
 
 def test_misplaced_replica_is_transferred_and_dropped(region, put, monkeypatch):
-    held_here(monkeypatch, others=["node-2", "node-3"])
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     three.take((sha256, data))
@@ -119,7 +119,7 @@ def test_misplaced_replica_is_transferred_and_dropped(region, put, monkeypatch):
 def test_replica_is_kept_until_enough_holders_confirm(
     region, put, bucket, monkeypatch, settings, trouble
 ):
-    held_here(monkeypatch, others=["node-2", "node-3"])
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     two.take((sha256, data))
@@ -143,7 +143,7 @@ def test_replica_is_kept_until_enough_holders_confirm(
 
 
 def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, settings):
-    held_here(monkeypatch, others=["node-2", "node-3"])
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
     settings.RS3GW_BLOB_GRACE_SECONDS = 60.0
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
@@ -155,7 +155,7 @@ def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, setting
 
 
 def test_drop_mark_is_set_before_holders_confirm(region, put, monkeypatch):
-    held_here(monkeypatch, others=["node-2", "node-3"])
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     two.take((sha256, data))
@@ -232,7 +232,7 @@ def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
 
 
 def test_read_skips_recently_failed_holder(region, put, monkeypatch):
-    held_here(monkeypatch, others=["node-2", "node-3"])
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
     monkeypatch.setattr("replication.log.body_holders.holder_ids", lambda _: ["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, entry = put("a")
@@ -311,7 +311,7 @@ def test_heal_round_returns_whether_to_continue_immediately(region, put):
 
 
 def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
-    held_here(monkeypatch)
+    place_bodies(monkeypatch)
     (other,) = region.add("node-2")
     written = [put(f"{number}")[:2] for number in range(20)]
     other.take(*written)

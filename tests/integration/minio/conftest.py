@@ -9,7 +9,7 @@ from rs3gw.minio import services
 from rs3gw.minio.import_request import Order
 from tests.crash.client import SECRET_KEY
 from tests.integration.foreign.conftest import node  # noqa: F401
-from tests.integration.foreign.test_import import go_on
+from tests.integration.foreign.test_import import run_import
 from tests.integration.s3.in_process import client_with
 from tests.minio_server import ROOT_USER, MinioServer
 
@@ -53,7 +53,7 @@ class Move:
         return {f"{item.kind} {item.name}": item for item in report.items}
 
     def copy(self):
-        return go_on(import_jobs.find(self.bucket))
+        return run_import(import_jobs.find(self.bucket))
 
     def finish(self):
         import_jobs.finish(import_jobs.find(self.bucket), author="")

@@ -1,4 +1,4 @@
-"""However proposals and losses fall together, the members never decide two values."""
+"""Members never decide two values, under any interleaving or message loss."""
 
 import contextlib
 

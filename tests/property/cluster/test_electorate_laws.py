@@ -1,4 +1,4 @@
-"""Two groups of nodes that each confirm something always have a node in common."""
+"""Any two quorums intersect."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -16,7 +16,7 @@ NODES = st.frozensets(st.sampled_from("abcdefg"), min_size=1)
 @settings(max_examples=300)
 @given(NODES, NODES, NODES, NODES, NODES)
 def test_quorums_overlap_across_membership_change(before, after, one, two, three):
-    """Whoever has heard of a change, and whoever has not, share a node that confirms."""
+    """Quorums of nodes that know of a change and of those that do not intersect."""
     old, joint = Electorate(before), Electorate(after, before)
     if old.is_reached(one) and joint.is_reached(two):
         assert one & two

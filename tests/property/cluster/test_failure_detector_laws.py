@@ -1,4 +1,4 @@
-"""The failure detector against a dumb one, and its promise of time."""
+"""The failure detector against a naive model, and its timing guarantee."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""A node with a new disk has whatever a majority confirmed, whoever was lost or is behind."""
+"""A node with a new disk copies every confirmed write, whichever nodes are lost or lag."""
 
 from itertools import combinations
 

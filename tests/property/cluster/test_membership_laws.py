@@ -1,4 +1,4 @@
-"""Membership is a join-semilattice: however news travels, all come to know the same."""
+"""Membership is a join-semilattice: all nodes converge in any delivery order."""
 
 import random
 

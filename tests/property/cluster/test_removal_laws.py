@@ -1,4 +1,4 @@
-"""Removals only grow: all nodes come to know the same ones, and the epoch never falls."""
+"""Removals only grow: all nodes converge, and the epoch never decreases."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""A secret is replaced without a moment in which two members refuse each other."""
+"""Members never refuse each other during a secret rotation."""
 
 from dataclasses import replace
 
@@ -37,7 +37,7 @@ class Member:
         self.secrets = settled(self.secrets, told, now_ms)
 
 
-def require_understanding(members, now_ms):
+def assert_mutual_acceptance(members, now_ms):
     for sender in members:
         for receiver in members:
             accepted = {each.name for each in receiver.secrets if each.is_accepted(now_ms)}
@@ -57,14 +57,14 @@ def test_members_accept_each_others_signatures_throughout_rotation(talks):
         if is_turn:
             members[listener].turn(members, now_ms)
         now_ms += STEP_MS
-        require_understanding(members.values(), now_ms)
+        assert_mutual_acceptance(members.values(), now_ms)
 
     for _ in range(4):
         for member in members.values():
             for other in members.values():
                 member.hear(other)
             member.turn(members, now_ms)
-            require_understanding(members.values(), now_ms)
+            assert_mutual_acceptance(members.values(), now_ms)
     for member in members.values():
         assert signing(member.secrets).name == "new"
         assert [s.name for s in member.secrets if s.is_accepted(now_ms + GRACE_MS)] == ["new"]

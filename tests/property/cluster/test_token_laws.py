@@ -1,4 +1,4 @@
-"""Join tokens: all members come to know the same, and what is dead stays dead."""
+"""Join tokens converge on all members, and final states are permanent."""
 
 from hypothesis import given
 from hypothesis import strategies as st

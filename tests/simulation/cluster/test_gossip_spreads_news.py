@@ -1,4 +1,4 @@
-"""Gossip as a game of pure tables: how many rounds until all know."""
+"""Gossip simulated on pure tables: rounds until convergence."""
 
 import math
 import random

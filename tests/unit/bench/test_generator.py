@@ -1,4 +1,4 @@
-"""The load generator counts whole answers, whatever form they have, and never waits for ever."""
+"""The load generator counts complete responses of any framing and never hangs."""
 
 import socket
 import threading

@@ -1,4 +1,4 @@
-"""The raw handler does what it is compared for: it keeps what it is given."""
+"""The raw baseline handler stores and returns its data."""
 
 import hashlib
 import io

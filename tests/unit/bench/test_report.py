@@ -1,4 +1,4 @@
-"""Tables of the benchmarks say what was measured."""
+"""Formatting of benchmark tables."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The checkers of the fault lab find every kind of damage, and nothing in a sound history."""
+"""The chaos checkers detect every kind of violation and pass a valid history."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A body says which write it is of, and a changed one is recognised."""
+"""A test body identifies its write, and corruption is detected."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Parts of the lane that ran at different times make one table."""
+"""Results of separate chaos runs merge into one table."""
 
 import pytest
 

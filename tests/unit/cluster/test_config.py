@@ -1,4 +1,4 @@
-"""A configuration that exists can be used."""
+"""Cluster configuration is validated on construction."""
 
 from dataclasses import fields
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""The way from a start to an active member."""
+"""The next startup step, up to active membership."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Silence, and whose it is."""
+"""The failure detector distinguishes silent peers from local pauses."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whom to talk to, what to say, what to answer."""
+"""Gossip: peer selection, messages and replies."""
 
 import random
 

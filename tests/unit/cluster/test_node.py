@@ -1,4 +1,4 @@
-"""How a node's life and liveness show."""
+"""Node state as derived from lifecycle and liveness."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Who is asked about a silent peer, and how long one that flaps is held back."""
+"""Choice of members for indirect probes, and hold-down of flapping nodes."""
 
 import random
 from datetime import UTC, datetime, timedelta

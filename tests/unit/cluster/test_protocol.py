@@ -1,4 +1,4 @@
-"""Which version of the protocol two releases speak with each other."""
+"""Protocol version negotiation between releases."""
 
 import pytest
 

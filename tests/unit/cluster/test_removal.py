@@ -1,4 +1,4 @@
-"""Who was removed, as other nodes tell it."""
+"""Removal records exchanged between nodes."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Settings that nodes of a region tell each other, and where they differ."""
+"""Detecting differences in the settings that a region's nodes share."""
 
 from cluster.core.region_wide_settings import describe, differences, from_label, to_label
 
