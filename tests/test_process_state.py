@@ -12,28 +12,29 @@ ROOT = Path(__file__).resolve().parent.parent
 EMPTY = re.compile(r"\{\}|\[\]|set\(\)|(defaultdict|WeakSet|deque|shared_state\.in_supervisor)\(")
 NOT_RESET = {
     "filled once, at the start": """
-        auth._resolvers commands.remote env._of_region env._readings hooks.gossip_sections
-        hooks.on_leaving pages.registered process_state._resets registers._scopes search._finders
-        declarations._declarations shared_state._objects turns.kinds
+        auth._resolvers commands.remote declarations._declarations env._of_region env._readings
+        hooks.gossip_sections hooks.on_leaving pages.registered process_state._resets
+        registers._scopes search._finders shared_state._objects turns.kinds
     """,
     "the same for every node": """
         background.prepare build_info.commit effective_settings._manual form_upload._slots
         known_fields._operations typed_values.zone_names
     """,
     "threads, locks, buffers and connections": """
-        capabilities._detection_locks catch_up._watch channel.buffers database._observer
-        database._own direct_push.pusher doorbell.doorbell file_sums._buffer
-        peer_threads.threads postgresql_session._configured process_metrics._wakers
-        spans.exporter status_socket._own_socket
+        catch_up._watch channel.buffers database._observer database._own
+        feature_detection._detection_locks file_sums._buffer peer_threads.threads
+        postgresql_session._configured process_metrics._wakers quorum_writes.pusher spans.exporter
+        status_socket._own_socket worker_wakeup.doorbell
     """,
     "work in progress, which removes its own entry": """
-        delivery._turns lanes._in_use large_transfers._sending links._probing worker._threads
+        delivery._turns lanes._in_use large_transfers._sending link_breakers._probing
+        supervision._threads
     """,
     "about the process's own log and metrics": """
-        access_log._failures auth._other_cluster_logged_at ignored_headers._labels
-        process_metrics._reports
+        auth._other_cluster_logged_at ignored_headers._labels process_metrics._reports
+        request_log._failures
     """,
-    "compared with its source at each use": "identity._loaded_from placement._latest",
+    "compared with its source at each use": "identity._loaded_from body_holders._latest",
     "cleared with the pool of connections": "connections._plain_until connections._sessions",
     "random values, which no other node repeats": "auth._nonces",
 }
