@@ -6,6 +6,7 @@ PYTHON ?= python3
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 DEMO := .demo
+S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpoints replication/regions/importing storage/s3_bodies)
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
@@ -91,8 +92,8 @@ coverage: setup apt programs ## write a coverage report to .coverage-html
 
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"
-	FOREIGN_SERVER=moto $(PYTEST) tests/integration/foreign -k "not wrong_credentials and not wrong_bytes"
-	FOREIGN_SERVER=seaweedfs $(PYTEST) tests/integration/foreign
+	FOREIGN_SERVER=moto $(PYTEST) $(S3_ENDPOINT_TESTS) -k "not wrong_credentials and not wrong_bytes"
+	FOREIGN_SERVER=seaweedfs $(PYTEST) $(S3_ENDPOINT_TESTS)
 
 fuzz: setup ## fuzz every parser of network input; RUNS=10000 inputs for each
 	RS3GW_FUZZ_RUNS=$(or $(RUNS),10000) $(PYTEST) tests/fuzz -o timeout=0
@@ -200,7 +201,7 @@ $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed
 	@bash .ci/install.sh $(CLIENTS) $<
 	@touch $@
 
-.venv-foreign/.installed: tests/integration/foreign/requirements.txt
+.venv-foreign/.installed: tests/integration/replication/regions/s3_endpoints/requirements.txt
 	@bash .ci/install.sh .venv-foreign $<
 	@touch $@
 

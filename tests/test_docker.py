@@ -9,7 +9,7 @@ from pathlib import Path
 import yaml
 
 from rs3gw.common.environment import env_file
-from tests.test_docs import read_settings
+from tests.setting_names import read_settings
 
 DOCKER = Path(__file__).resolve().parent.parent / "docker"
 COMPOSE = yaml.safe_load((DOCKER / "compose.yaml").read_text(encoding="utf-8"))

@@ -1,13 +1,12 @@
 """Every setting, metric, event kind and command is documented, and no document promises others."""
 
 import re
-from pathlib import Path
 
 import pytest
 
 from replication.core.events import EventKind
+from tests.setting_names import ROOT, read_settings, text_of
 
-ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("rs3gw", "cluster", "replication")
 DOCUMENTS = sorted(
     [
@@ -17,7 +16,6 @@ DOCUMENTS = sorted(
     ]
 )
 SETTING = re.compile(r"\bRS3GW_[A-Z0-9_]+[A-Z0-9]")
-READ_SETTING = re.compile(r'\benv[a-z]+\(\s*"(RS3GW_[A-Z0-9_]+)"')
 METRIC = re.compile(r"\brs3gw_[a-z0-9_]+[a-z0-9]")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
@@ -30,10 +28,6 @@ OF_CLIENTS = {"RS3GW_URL", "RS3GW_TOKEN"}
 FOREIGN_PATHS = re.compile(r"(?<![\w.])/(work|tmp/w|root)\b")
 
 
-def text_of(name):
-    return (ROOT / name).read_text(encoding="utf-8")
-
-
 def code():
     paths = (path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
     return {path: path.read_text(encoding="utf-8") for path in paths}
@@ -41,10 +35,6 @@ def code():
 
 def documented(name, pattern):
     return set(pattern.findall(text_of(name)))
-
-
-def read_settings():
-    return set(READ_SETTING.findall(text_of("rs3gw/settings.py")))
 
 
 def test_every_setting_is_documented():

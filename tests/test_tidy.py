@@ -5,24 +5,15 @@ import re
 import subprocess
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-PACKAGES = ("rs3gw", "cluster", "replication")
+from tests.source_files import ROOT, name_of, sources
+
 CONFLICT_MARKER = re.compile(rb"^(<{7}|>{7}|\|{7})( |$)|^={7}$", re.MULTILINE)
 LEFTOVERS = ("TODO", "FIXME", "XXX", "breakpoint(")
 SKIPS = ("mark.skip", "pytest.skip", "importorskip", "mark.xfail", "unittest.skip")
+TEST_MODULE = re.compile(r"tests(\.\w+)*\.(test_\w+|conftest)\b")
 VAGUE_NAMES = ("utils.py", "helpers.py", "misc.py")
 
-sources = sorted(
-    path
-    for package in PACKAGES
-    for path in (ROOT / package).rglob("*.py")
-    if "migrations" not in path.parts
-)
 tests = sorted(path for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))
-
-
-def name_of(path):
-    return str(path.relative_to(ROOT))
 
 
 def problems_of(path):
@@ -55,3 +46,24 @@ def test_no_file_has_markers_of_a_merge_conflict():
     listed = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True)
     files = [path for name in listed.split("\0") if (path := ROOT / name).is_file()]
     assert [name_of(path) for path in files if CONFLICT_MARKER.search(path.read_bytes())] == []
+
+
+def imported_names(path):
+    for node in ast.walk(ast.parse(path.read_text())):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            package = "tests" if node.level else ""
+            yield from (
+                ".".join(filter(None, (package, node.module, alias.name))) for alias in node.names
+            )
+
+
+def test_no_module_imports_a_test_module_or_a_conftest():
+    found = [
+        f"{name_of(path)}: move {name} to a helper module"
+        for path in tests
+        for name in imported_names(path)
+        if TEST_MODULE.match(name)
+    ]
+    assert found == []

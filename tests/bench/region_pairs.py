@@ -11,7 +11,11 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.integration.foreign.servers import PROGRAMS, SeaweedServer, client_of
+from tests.integration.replication.regions.s3_endpoints.servers import (
+    PROGRAMS,
+    SeaweedServer,
+    client_of,
+)
 from tests.probe.cluster import DevCluster, wait_until
 from tests.probe.objects import read
 from tests.servers import ENDS_WITH_US

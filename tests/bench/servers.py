@@ -9,8 +9,8 @@ from pathlib import Path
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
-from tests.integration.foreign.servers import ProgramServer, SeaweedServer
-from tests.probe.test_releases import RELEASED, code_of
+from tests.integration.replication.regions.s3_endpoints.servers import ProgramServer, SeaweedServer
+from tests.probe.released_code import RELEASED, code_of
 from tests.servers import free_port
 
 ROOT = Path(__file__).resolve().parents[2]

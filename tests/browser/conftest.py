@@ -22,6 +22,7 @@ from rs3gw.common import clock, identity
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import clock_shards
+from tests.browser.page_setup import LISTEN, PASSWORD, TIMEOUT_MS
 from tests.programs import program
 
 # Playwright runs an event loop in this thread; the tests use the ORM beside it.
@@ -41,15 +42,6 @@ FLAGS = [
     # (Whether there is IPv6, it asks the kernel for a route, which sends nothing.)
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 ]
-# For a machine that runs other tests too; only a test that fails waits so long.
-TIMEOUT_MS = 120_000
-PASSWORD = "open sesame 42"
-LISTEN = """
-window.complaints = [];
-document.addEventListener("securitypolicyviolation", (event) => {
-  window.complaints.push(event.violatedDirective + " " + event.blockedURI);
-});
-"""
 
 
 @pytest.fixture(scope="session")
@@ -71,7 +63,7 @@ def chromium(launch):
 
 
 @pytest.fixture(autouse=True)
-def _nobody_drains(monkeypatch):
+def no_worker_wakeups(monkeypatch):
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
 
 

@@ -6,7 +6,7 @@ from rs3gw.alerts import selectors, services
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
 from rs3gw.common import clock
 from tests.browser.axe import violations_in_both_schemes
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 HOSTILE = "<img src=x onerror=alert(1)>\u202e" + "long-" * 15

@@ -12,8 +12,8 @@ import requests
 from botocore.exceptions import ClientError
 from playwright.sync_api import Locator
 
-from tests.browser.conftest import LISTEN, TIMEOUT_MS
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
+from tests.browser.page_setup import LISTEN, TIMEOUT_MS
 from tests.probe.cluster import DevCluster, wait_until
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]

@@ -11,7 +11,7 @@ from rs3gw.storage import blobs, commit, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ConflictRecord
 from tests.browser.axe import violations_in_both_schemes
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

@@ -5,7 +5,7 @@ import pytest
 from replication.models import ReplicationRegion
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.s3_endpoints import connection_test
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

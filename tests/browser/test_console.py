@@ -1,14 +1,12 @@
 """An operator's way through the admin, in light and dark, wide and narrow."""
 
-import os
-from pathlib import Path
-
 import pytest
 from playwright.sync_api import expect
 
 from replication.models import ReplicationRegion
 from rs3gw.storage.models import Bucket
 from tests.browser.axe import violations_in_both_schemes
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
@@ -76,18 +74,6 @@ PAGES = [
     "/admin/outage/",
     "/admin/settings/",
 ]
-SHOTS = os.environ.get("SCREENSHOTS_DIR", "")
-
-
-def shoot(page, name):
-    """Save a screenshot for review, if screenshots were requested."""
-    if SHOTS:
-        Path(SHOTS).mkdir(parents=True, exist_ok=True)
-        page.screenshot(path=f"{SHOTS}/{name}.png", full_page=True)
-
-
-def overflow(page):
-    return page.evaluate("document.documentElement.scrollWidth - window.innerWidth")
 
 
 def test_all_pages_fit_phone_width_without_browser_errors(busy_node, open_page):

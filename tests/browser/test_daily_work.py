@@ -12,12 +12,12 @@ import threading
 import pytest
 
 from tests.browser.axe import violations_in_both_schemes
-from tests.browser.conftest import PASSWORD
-from tests.browser.test_console import overflow, shoot
-from tests.browser.test_journey import read
-from tests.browser.test_people import code_of
+from tests.browser.object_reads import read
+from tests.browser.one_time_codes import code_of
+from tests.browser.page_checks import overflow, shoot
+from tests.browser.page_setup import PASSWORD
 from tests.probe.cluster import MANAGE, DevCluster, wait_until
-from tests.probe.test_join import Newcomer
+from tests.probe.newcomer import Newcomer
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 SECONDS = 90

@@ -7,8 +7,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.browser.conftest import LISTEN
-from tests.browser.test_console import SHOTS, shoot
+from tests.browser.object_reads import read
+from tests.browser.page_checks import SHOTS, shoot
+from tests.browser.page_setup import LISTEN
 from tests.probe.cluster import DevCluster, wait_until
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
@@ -76,13 +77,6 @@ def admin(chromium, world):
     """The admin of the first node, logged in."""
     with logged_in(chromium, world, world.nodes[0]) as page:
         yield page
-
-
-def read(client, key):
-    try:
-        return client.get_object(Bucket="photos", Key=key)["Body"].read().decode()
-    except client.exceptions.ClientError:
-        return None
 
 
 def pause_or_resume(world, node, action):

@@ -9,7 +9,7 @@ from cluster import selectors as cluster
 from cluster.models import JoinToken, LeaveRun, Node
 from cluster.services import join_tokens
 from rs3gw.common import clock
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 GIB = 2**30

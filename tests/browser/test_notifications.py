@@ -12,7 +12,7 @@ from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from tests.browser.axe import violations_in_both_schemes
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

@@ -25,7 +25,7 @@ from replication.models import (
 from replication.regions.connections import region_writes
 from rs3gw.common import clock, process_state
 from tests.browser import axe
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

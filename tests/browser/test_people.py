@@ -1,22 +1,12 @@
 """People set up a second factor and log in with it."""
 
-import base64
-import time
-
 import pytest
-from cryptography.hazmat.primitives.hashes import SHA1
-from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
-from tests.browser.conftest import PASSWORD
-from tests.browser.test_console import overflow, shoot
+from tests.browser.one_time_codes import code_of
+from tests.browser.page_checks import overflow, shoot
+from tests.browser.page_setup import PASSWORD
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
-
-
-def code_of(secret):
-    """Return the code of this moment; the node also accepts it in the next half minute."""
-    generator = TOTP(base64.b32decode(secret), 6, SHA1(), 30)
-    return generator.generate(time.time()).decode()
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])

@@ -14,7 +14,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ClockShard
 from rs3gw.storage.selectors import get_bucket
 from tests.answers import peers_answer
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

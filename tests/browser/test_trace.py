@@ -10,7 +10,7 @@ from rs3gw.storage import blobs
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.core.objects import ObjectHeaders
 from tests.browser.axe import violations_in_both_schemes
-from tests.browser.test_console import overflow, shoot
+from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 

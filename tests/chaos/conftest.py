@@ -1,17 +1,15 @@
 """Real nodes for many scenarios, and tables of what they measured."""
 
 import os
-from pathlib import Path
 
 import pytest
 
 from tests.chaos.experiment import Experiment
 from tests.chaos.lab import able
+from tests.chaos.paths import HERE, PAGE
 from tests.chaos.region import ChaosCluster, Plan
 from tests.chaos.report import merged, read_table, regions_table, table, write_table
 
-HERE = Path(__file__).parent
-PAGE = HERE.parents[1] / "docs" / "reliability.md"
 # On a busy machine a region of PostgreSQL nodes alone may take minutes to start.
 TEST_SECONDS_MAX = 900
 if able.missing():

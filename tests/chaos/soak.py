@@ -12,9 +12,9 @@ import time
 
 from tests.chaos import checkers, faults
 from tests.chaos.calm import Calm
-from tests.chaos.conftest import PAGE
 from tests.chaos.experiment import Experiment
 from tests.chaos.lab import able
+from tests.chaos.paths import PAGE
 from tests.chaos.region import ChaosCluster, Plan
 from tests.chaos.report import write_table
 from tests.chaos.usage import sample, usage_table

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.chaos import faults
-from tests.chaos.test_nodes_that_stop import CALM_SECONDS
+from tests.chaos.durations import CALM_SECONDS
 from tests.chaos.workload import wait_sent
 
 # Enough for a fault that shows in one key of some.

@@ -5,7 +5,8 @@ import contextlib
 import pytest
 
 from tests.chaos import faults
-from tests.chaos.test_networks_that_fail import CALM_SECONDS, FAULT_SECONDS, split
+from tests.chaos.durations import CALM_SECONDS, FAULT_SECONDS
+from tests.chaos.partitions import split
 
 MODES = ("async", "quorum", "sync")
 

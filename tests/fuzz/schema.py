@@ -15,7 +15,7 @@ import requests
 
 from tests import environment
 from tests.guard.plugin import refused_calls
-from tests.integration.s3.conftest import Node
+from tests.integration.s3.node_process import Node
 
 PROGRAM = Path(environment.__file__).parent.parent / ".venv-schema" / "bin" / "schemathesis"
 PASSWORD = "open sesame 42"

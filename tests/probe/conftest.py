@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.probe.cluster import DevCluster
+from tests.probe.remote_shell import laptop  # noqa: F401
 
 # What shares the cluster, quiet measurements first and broken nodes last; then the others.
 ORDER = [

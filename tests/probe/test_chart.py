@@ -15,7 +15,7 @@ from rs3gw.version import VERSION
 from tests.probe import image
 from tests.probe.cluster import free_base_port, wait_until
 from tests.programs import program
-from tests.test_docs import read_settings
+from tests.setting_names import read_settings
 
 CHART = Path(__file__).resolve().parents[2] / "docker" / "helm" / "rs3gw"
 START_SECONDS = 90

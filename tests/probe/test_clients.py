@@ -1,17 +1,13 @@
 """Common S3 clients (boto3, aws-cli, rclone, s3cmd) against every S3 port."""
 
 import itertools
-import os
-import shutil
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 import requests
 from boto3.s3.transfer import TransferConfig
 
 from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.command_line_clients import AwsCli, Rclone, S3cmd
 from tests.probe.objects import body_of, list_all, read
 
 pytestmark = pytest.mark.clients
@@ -19,29 +15,6 @@ pytestmark = pytest.mark.clients
 SMALL = {"a.txt": 11, "docs/read me.txt": 4096, "docs/größe.bin": 70_000}
 # Above the size from which every client sends an object in parts.
 LARGE_BYTES = 24 * 2**20
-COMMAND_SECONDS = 120
-
-
-def _program(name):
-    """Return a program's path: beside this Python, or installed on the machine."""
-    beside = Path(sys.executable).parent / name
-    found = str(beside) if beside.exists() else shutil.which(name)
-    assert found, f"{name} is not installed: run `make setup apt`"
-    return found
-
-
-def _run(command, env=None):
-    done = subprocess.run(
-        command,
-        env=os.environ | (env or {}),
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_SECONDS,
-        check=False,
-    )
-    assert done.returncode == 0, f"{command} failed:\n{done.stdout}\n{done.stderr}"
-    return done.stdout
 
 
 def _tree(directory):
@@ -55,112 +28,6 @@ def _fill(directory):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(body_of(name, size))
     return _tree(directory)
-
-
-class AwsCli:
-    """aws-cli."""
-
-    def __init__(self, node, report, directory):
-        config = directory / "aws-config"
-        config.write_text("[default]\ns3 =\n  addressing_style = path\n")
-        self._command = [_program("aws"), "--endpoint-url", node["s3_url"], "s3"]
-        self._env = {
-            "AWS_ACCESS_KEY_ID": report["access_key"],
-            "AWS_SECRET_ACCESS_KEY": report["secret_key"],
-            "AWS_DEFAULT_REGION": node["region"],
-            "AWS_CONFIG_FILE": str(config),
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "AWS_PAGER": "",
-        }
-
-    def _aws(self, *words):
-        return _run([*self._command, *words], self._env)
-
-    def make_bucket(self, bucket):
-        self._aws("mb", f"s3://{bucket}")
-
-    def upload(self, directory, bucket):
-        # It would not download what it takes for archived.
-        words = ["--no-progress", "--storage-class", "GLACIER"]
-        self._aws("sync", *words, str(directory), f"s3://{bucket}/up")
-
-    def download(self, bucket, directory):
-        self._aws("cp", "--recursive", "--no-progress", f"s3://{bucket}/up", str(directory))
-
-    def listing(self, bucket):
-        return self._aws("ls", "--recursive", f"s3://{bucket}/up")
-
-    def remove(self, bucket):
-        self._aws("rm", "--recursive", f"s3://{bucket}/up")
-        self._aws("rb", f"s3://{bucket}")
-
-
-class Rclone:
-    """rclone."""
-
-    def __init__(self, node, report, directory):
-        config = directory / "rclone.conf"
-        config.write_text(
-            "[node]\ntype = s3\nprovider = Other\nforce_path_style = true\n"
-            f"access_key_id = {report['access_key']}\n"
-            f"secret_access_key = {report['secret_key']}\n"
-            f"endpoint = {node['s3_url']}\nregion = {node['region']}\n"
-        )
-        self._command = [_program("rclone"), "--config", str(config), "--retries", "1"]
-        # Above this size rclone sends parts.
-        self._command += ["--s3-upload-cutoff", "8M", "--s3-chunk-size", "8M"]
-
-    def _rclone(self, *words):
-        return _run([*self._command, *words])
-
-    def make_bucket(self, bucket):
-        self._rclone("mkdir", f"node:{bucket}")
-
-    def upload(self, directory, bucket):
-        self._rclone("sync", str(directory), f"node:{bucket}/up")
-        self._rclone("check", "--download", str(directory), f"node:{bucket}/up")
-
-    def download(self, bucket, directory):
-        self._rclone("copy", f"node:{bucket}/up", str(directory))
-
-    def listing(self, bucket):
-        return self._rclone("lsf", "-R", f"node:{bucket}/up")
-
-    def remove(self, bucket):
-        self._rclone("purge", f"node:{bucket}")
-
-
-class S3cmd:
-    """s3cmd."""
-
-    def __init__(self, node, report, directory):
-        host = node["s3_url"].removeprefix("http://")
-        config = directory / "s3cfg"
-        config.write_text(
-            "[default]\nuse_https = False\nmultipart_chunk_size_mb = 8\nprogress_meter = False\n"
-            f"access_key = {report['access_key']}\nsecret_key = {report['secret_key']}\n"
-            f"host_base = {host}\nhost_bucket = {host}\nbucket_location = {node['region']}\n"
-        )
-        self._command = [_program("s3cmd"), "-c", str(config), "--no-progress"]
-
-    def _s3cmd(self, *words):
-        return _run([*self._command, *words])
-
-    def make_bucket(self, bucket):
-        self._s3cmd("mb", f"s3://{bucket}")
-
-    def upload(self, directory, bucket):
-        self._s3cmd("sync", f"{directory}/", f"s3://{bucket}/up/")
-
-    def download(self, bucket, directory):
-        self._s3cmd("sync", f"s3://{bucket}/up/", f"{directory}/")
-
-    def listing(self, bucket):
-        return self._s3cmd("ls", "--recursive", f"s3://{bucket}/up/")
-
-    def remove(self, bucket):
-        self._s3cmd("del", "--recursive", "--force", f"s3://{bucket}/up/")
-        self._s3cmd("rb", f"s3://{bucket}")
 
 
 class Boto3:

@@ -5,66 +5,19 @@ import os
 import sqlite3
 import subprocess
 import sys
-import threading
 import time
 from pathlib import Path
 
 import pytest
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import ClientError
 
 from tests.probe.cluster import MANAGE, wait_until
 from tests.probe.objects import body_of, put_many, read, wait_for_bodies
+from tests.probe.writers import OBJECT_BYTES, Writers
 
 CLIENTS = 8
 DETECTION_SECONDS = 30.0
 WRITING_SECONDS = 5.0
-OBJECT_BYTES = 4 * 1024
-PAUSE_SECONDS = 0.1
-
-
-class Writers:
-    """Clients that keep writing, and remember what was acknowledged and what failed."""
-
-    def __init__(self, clients, bucket):
-        self.acknowledged = {}
-        self.failures = []
-        self._stopping = threading.Event()
-        self._bucket = bucket
-        self._threads = [
-            threading.Thread(target=self._write, args=(number, client), daemon=True)
-            for number, client in enumerate(clients)
-        ]
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._stopping.set()
-        for thread in self._threads:
-            thread.join(timeout=60)
-
-    def _write(self, number, client):
-        count = 0
-        while not self._stopping.wait(PAUSE_SECONDS):
-            key, body = f"{number}/{count:05}", body_of(f"{number} {count}", OBJECT_BYTES)
-            try:
-                client.put_object(Bucket=self._bucket, Key=key, Body=body)
-            except (ClientError, BotoCoreError) as error:
-                self.failures.append((time.monotonic(), key, str(error)))
-            else:
-                self.acknowledged[key] = body
-            count += 1
-
-    def failures_after(self, moment):
-        """Return what failed after a moment of the monotonic clock."""
-        return [failure for failure in self.failures if failure[0] > moment]
-
-    def write_more(self, count):
-        """Wait until so many more writes were acknowledged."""
-        wanted = len(self.acknowledged) + count
-        wait_until(lambda: len(self.acknowledged) >= wanted, 60, f"{count} more writes")
 
 
 @pytest.fixture(autouse=True)

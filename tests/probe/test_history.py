@@ -9,8 +9,8 @@ from rs3gw.common import clock
 from rs3gw.remote.commands import remote
 from rs3gw.storage.core.bucket_name_rules import past_name
 from tests.probe.cluster import wait_until
+from tests.probe.command_line_clients import AwsCli, Rclone, S3cmd
 from tests.probe.objects import list_all, read
-from tests.probe.test_clients import AwsCli, Rclone, S3cmd
 
 SECONDS = 60
 

@@ -1,8 +1,6 @@
 """A new node without the cluster secret joins a region with a token."""
 
 import json
-import shutil
-import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -14,71 +12,12 @@ from tests.integration.cluster import newcomer
 from tests.probe.cluster import (
     COMMAND_SECONDS,
     MANAGE,
-    free_base_port,
     is_running,
     wait_until,
 )
+from tests.probe.newcomer import Newcomer
 
 ROUNDS = 5
-
-
-class Newcomer:
-    """A node that was given a token and a seed, and nothing else of the region."""
-
-    def __init__(self, cluster, name, token):
-        port = free_base_port(1)
-        self.node_id = name
-        self.directory = cluster.directory / name
-        self._template = cluster.directory / "template.sqlite3"
-        self.lose_disk()
-        self.node = {"s3_url": f"http://127.0.0.1:{port}", "region": "us-east-1"}
-        self.env = {
-            "PATH": "/usr/bin:/bin",
-            "RS3GW_DATA_DIR": str(self.directory),
-            "RS3GW_SECRET_KEY": "a key that only this node has, " + name,
-            "RS3GW_BIND_ADDR": f"127.0.0.1:{port}",
-            "RS3GW_CLUSTER_NODE_ID": name,
-            "RS3GW_CLUSTER_PORT": str(port + 1),
-            "RS3GW_CLUSTER_ADVERTISE_ADDR": f"127.0.0.1:{port + 1}",
-        }
-        seed = cluster.nodes[1]["cluster_url"].removeprefix("http://")
-        self.introduction = {"RS3GW_JOIN_TOKEN": token, "RS3GW_CLUSTER_SEED_NODES": seed}
-        self.processes = {}
-
-    def lose_disk(self):
-        """Go on with an empty data directory, but for the tables."""
-        shutil.rmtree(self.directory, ignore_errors=True)
-        self.directory.mkdir()
-        shutil.copyfile(self._template, self.directory / "rs3gw.sqlite3")
-
-    def start(self, **more):
-        """Start web and worker process."""
-        for name, words in (("web", ["serve", "--init"]), ("worker", ["worker"])):
-            with (self.directory / f"{name}.log").open("ab") as log:
-                self.processes[name] = subprocess.Popen(
-                    [sys.executable, str(MANAGE), *words],
-                    env=self.env | more,
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=subprocess.STDOUT,
-                )
-
-    def stop(self):
-        """End both processes, and wait until they are gone."""
-        for process in self.processes.values():
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes.values():
-            try:
-                process.wait(20)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-
-    def is_ready(self):
-        return requests.get(self.node["s3_url"] + "/healthz/ready", timeout=5).ok
-
-    def log(self):
-        return (self.directory / "web.log").read_text()
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 from tests.probe.balancer import Balancer
 from tests.probe.cluster import DevCluster, is_running, wait_until
 from tests.probe.objects import body_of, put_many, wait_for_bodies
-from tests.probe.test_faults import Writers
+from tests.probe.writers import Writers
 
 CLIENTS = 6
 LARGE_BYTES = 40 * 1024

@@ -10,7 +10,7 @@ import requests
 
 from tests.probe.cluster import MANAGE, DevCluster
 from tests.probe.objects import body_of
-from tests.probe.test_releases import code_of
+from tests.probe.released_code import code_of
 
 EARLIER = "319fd02"
 

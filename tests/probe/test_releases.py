@@ -1,9 +1,6 @@
 """Regions that are in use are upgraded from a former release, node by node."""
 
-import io
 import json
-import subprocess
-import tarfile
 import threading
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -14,31 +11,16 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.probe.balancer import Balancer
-from tests.probe.cluster import MANAGE, ROOT, DevCluster, wait_until
+from tests.probe.cluster import MANAGE, DevCluster, wait_until
 from tests.probe.objects import body_of, list_all, read, wait_for_bodies
+from tests.probe.released_code import RELEASED, code_of
 
-# Commits whose data and nodes this release takes over.
-RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
 LATER = "c8af0df"
 BEFORE_GRANTS = "319fd02df2d0768f80c777ace35058abfed47761"
 US, EU = "us-east-1", "eu-west-1"
 BUCKET = "shop"
 PART_BYTES = 5 * 2**20
 PAUSE_SECONDS = 0.2
-
-
-def code_of(commit, place):
-    """Unpack the code of a commit, and return its `manage.py`."""
-    words = ["git", "-C", str(ROOT), "archive", commit, "--", "manage.py", "CHANGELOG.md"]
-    words += ["rs3gw", "cluster", "replication", "templates", "docs/settings.md"]
-    done = subprocess.run(words, capture_output=True, check=False)
-    assert not done.returncode, (
-        f"This test starts the code of commit {commit[:7]}, which this clone does not have. Fetch "
-        f"the whole history: git fetch --unshallow\n{done.stderr.decode()}"
-    )
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(place, filter="data")
-    return place / "manage.py"
 
 
 class Application:

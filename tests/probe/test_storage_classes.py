@@ -13,8 +13,7 @@ from rs3gw.server.devcluster import control, state
 from tests.crash.client import SECRET_KEY
 from tests.minio_server import ROOT_USER, MinioServer
 from tests.probe.cluster import wait_until
-from tests.probe.test_one_address import health
-from tests.probe.test_remote import laptop  # noqa: F401
+from tests.probe.health_requests import health
 
 QUICK = {
     "RS3GW_LIFECYCLE_DAY_SECONDS": "6",
@@ -143,7 +142,7 @@ def test_transitioned_objects_can_be_read_copied_and_deleted(clusters, minio):  
 
 
 @pytest.mark.slow
-def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio, laptop):  # noqa: F811
+def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio, laptop):
     slowly = {**QUICK, "RS3GW_HEAL_BYTES_PER_SECOND": "1000000"}
     cluster = clusters.get(topology="us-east-1:2", mode="async", settings=slowly)
     site = Site(cluster, minio)

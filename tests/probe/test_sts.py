@@ -10,7 +10,7 @@ import pytest
 import requests
 from botocore.config import Config
 
-from tests.integration.console.test_policies_and_groups import EVERYTHING, READ, outcome
+from tests.integration.s3.sample_policies import EVERYTHING, READ, outcome
 from tests.probe.cluster import wait_until
 from tests.programs import program
 from tests.servers import SignOnServer, python_path

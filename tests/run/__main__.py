@@ -24,7 +24,7 @@ Left to `make test-all`, which needs root and micromamba:
   - real nodes with failures, proxies, upgrades, the image and the chart (tests/probe)
   - the admin in a browser (tests/browser)
   - simulations, and properties of the protocols (tests/property/cluster and replication)
-  - copies to and from other S3 servers (tests/integration/foreign and minio)
+  - copies to and from other S3 servers (`OTHER_STORES` in tests/run/lanes.py)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
     "test-all": """\
 Not in CI: make chaos, make crash, make foreign, and the tests marked `slow`
@@ -75,7 +75,7 @@ def main():
     say(f"\n{counts['passed']} passed, {counts['failed'] + counts['error']} failed")
     say(f"make {options.target}: {outcome} after {duration(time.monotonic() - started)}")
     say("To run one test: .venv/bin/pytest FILE -k NAME [--database postgres]")
-    packages = ", ".join(lanes.packages())
+    packages = ", ".join(name for name in lanes.packages() if "/" not in name)
     say(LEFT_BY[options.target].format(packages=packages, deselected=counts["deselected"]))
     return 1 if failed else 0
 

@@ -36,9 +36,13 @@ def integration(*names):
 README = ("tests/probe/test_readme.py",)
 CLIENTS = ("tests/clients",)
 PROPERTIES = ("tests/property",)
-ADMIN = integration("console")
+ADMIN = integration(
+    *("alerts", "api", "audit", "common", "config", "console", "monitoring", "people"),
+    *("remote", "usage", "s3/accounts", "s3/admin", "s3/sts"),
+    *("replication/log/admin", "replication/regions/admin"),
+)
 S3 = integration("s3", "storage")
-REPLICATION = integration("copying", "healing", "replication")
+REPLICATION = integration("replication")
 NODE = ("tests/integration", "tests/fuzz")
 S3_UNIT = ("tests/unit/s3", "tests/unit/server", "tests/unit/common")
 UNIT = ("tests",)
@@ -47,7 +51,12 @@ PROBES = ("tests/probe",)
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
 PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
-OTHER_STORES = integration("foreign", "minio")
+OTHER_STORES = integration(
+    "minio",
+    "replication/regions/importing",
+    "replication/regions/s3_endpoints",
+    "storage/s3_bodies",
+)
 # CI does not run these.
 CHAOS = ("tests/chaos",)
 
@@ -83,14 +92,23 @@ def _probe_lane(name, markers):
 
 def packages():
     """Return the names that `make test-fast PACKAGE=...` takes."""
-    tests = (ROOT / "tests/integration").glob("*/test_*.py")
-    return sorted({path.parent.name for path in tests} - {"minio"})
+    top = ROOT / "tests/integration"
+    return sorted(
+        {str(path.parent.relative_to(top)) for path in top.rglob("test_*.py")} - {"minio"}
+    )
+
+
+def _package_lane(name):
+    """Return a lane for a package's integration tests, with those that `ADMIN` names below it."""
+    (folder,) = integration(name)
+    below = [path for path in ADMIN if path.startswith(f"{folder}/")]
+    return pytest_lane(f"Integration: {name}", (folder, *below), QUICK)
 
 
 def fast(package_names=()):
     """Return the lanes of `make test-fast`, with the integration tests of these packages."""
     return [
-        *(pytest_lane(f"Integration: {name}", integration(name), QUICK) for name in package_names),
+        *(_package_lane(name) for name in package_names),
         pytest_lane("Unit tests of S3 and the server", S3_UNIT, QUICK),
         pytest_lane("Other unit tests", UNIT, QUICK),
         _make_lane("Style", "style"),
@@ -112,17 +130,31 @@ TEST = [
 
 # Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.
 _WITH_OWN_SQL = integration(
-    *("backup", "copying", "healing", "replication", "storage"),
-    *(f"console/test_{name}.py" for name in ("admin_pages", "metrics", "overview")),
-    *(f"s3/test_{name}.py" for name in ("lifecycle_walk", "model", "multipart", "reading")),
+    "backup",
+    "replication",
+    "storage",
+    "console/test_admin_pages.py",
+    "monitoring/test_metrics.py",
+    "console/test_overview.py",
+    "s3/lifecycle/test_lifecycle_walk.py",
+    "s3/test_aws_model_coverage.py",
+    "s3/test_multipart.py",
+    "s3/test_ranges_and_conditional_reads.py",
     "s3/test_versions.py",
 )
 # Code that depends most on other packages.
 _BUILT_ON_PACKAGES = (
-    *integration(*(f"console/test_{name}.py" for name in ("people", "single_sign_on", "api"))),
-    *integration("console/test_admin_pages.py", "console/test_released_api.py"),
-    *integration("s3/test_objects_api.py", "s3/test_versions.py"),
-    *integration("foreign/test_failures.py", "foreign/test_sending.py"),
+    *integration(
+        "people/test_people.py",
+        "people/test_single_sign_on.py",
+        "api/test_api.py",
+        "console/test_admin_pages.py",
+        "api/test_released_api.py",
+        "s3/test_objects_api.py",
+        "s3/test_versions.py",
+        "replication/regions/s3_endpoints/test_failures.py",
+        "replication/regions/s3_endpoints/test_sending.py",
+    ),
     "tests/probe/test_without_redis.py",
     "tests/probe/test_celery.py",
 )

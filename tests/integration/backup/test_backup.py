@@ -24,9 +24,9 @@ from rs3gw.s3.models import AccessKey
 from rs3gw.storage import blobs, clock_shards, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
-from tests.integration.console.test_policies_and_groups import READ, allowed
-from tests.integration.console.test_sts import using
 from tests.integration.s3.in_process import client_with
+from tests.integration.s3.sample_policies import READ, allowed
+from tests.integration.s3.session_clients import using
 from tests.servers import free_port
 
 KEY = BackupKey("k" * 64, is_passphrase=False)

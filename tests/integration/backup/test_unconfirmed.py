@@ -25,16 +25,9 @@ from rs3gw.notifications import clients
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.tasks import expire_objects
-from tests.integration.cluster.test_peer_views import PeerCaller
-from tests.integration.console.conftest import (  # noqa: F401
-    _nobody_drains,
-    api,
-    bucket,
-    console,
-    node,
-    operator,
-)
-from tests.integration.copying.regions import put, texts
+from tests.fixtures.operator_node import api, bucket, console, no_worker_wakeups, node, operator  # noqa: F401
+from tests.integration.cluster.peer_caller import PeerCaller
+from tests.integration.replication.regions.region_pair import put, texts
 from tests.integration.s3.in_process import client_of_views
 
 pytestmark = pytest.mark.usefixtures("node")

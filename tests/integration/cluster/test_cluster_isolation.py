@@ -11,7 +11,7 @@ from cluster.core.node import NodeState
 from cluster.models import Node
 from cluster.peer import auth
 from cluster.services import foreign_seeds, joining
-from tests.integration.cluster.test_peer_views import PeerCaller
+from tests.integration.cluster.peer_caller import PeerCaller
 from tests.unit.cluster.nodes import record
 
 OTHER_SECRET = "the secret of another cluster, long enough"

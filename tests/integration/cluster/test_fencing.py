@@ -13,7 +13,7 @@ from cluster.services import joining, leaving, member_table, removal
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import identity
 from tests.integration.cluster.network import deliver
-from tests.integration.cluster.test_peer_views import PeerCaller
+from tests.integration.cluster.peer_caller import PeerCaller
 from tests.unit.cluster.nodes import record
 
 

@@ -13,7 +13,7 @@ from rs3gw.common import clock
 from rs3gw.server.app import cluster_port_app
 from rs3gw.server.tls import Certificate
 from rs3gw.server.web_process import NodeEncryption
-from tests.integration.cluster.test_peer_views import PeerCaller
+from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.server.raw import Servers
 
 PING = "/_cluster/ping"

@@ -13,7 +13,7 @@ from django.urls import get_resolver
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server.app import cluster_port_app, s3_port_app
 from rs3gw.storage.clock_shards import init_clock
-from tests.integration.cluster.test_peer_views import PeerCaller
+from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.server.raw import Servers
 
 PING = "/_cluster/ping"

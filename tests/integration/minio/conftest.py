@@ -8,8 +8,8 @@ from replication.regions.importing import import_jobs, read_through
 from rs3gw.minio import services
 from rs3gw.minio.import_request import Order
 from tests.crash.client import SECRET_KEY
-from tests.integration.foreign.conftest import node  # noqa: F401
-from tests.integration.foreign.test_import import run_import
+from tests.fixtures.s3_endpoint import node  # noqa: F401
+from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
 from tests.minio_server import ROOT_USER, MinioServer
 

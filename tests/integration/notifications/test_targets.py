@@ -9,7 +9,7 @@ from rs3gw.config.core.document import BadConfiguration
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.clients import TargetFailed
 from rs3gw.people import services as people
-from tests.integration.notifications.test_events import rule, subscribe
+from tests.webhooks import rule, subscribe
 
 API = "/api/notification-targets/"
 JSON = "application/json"

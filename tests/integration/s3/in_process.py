@@ -10,7 +10,7 @@ from django.test import RequestFactory
 
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.views import endpoint
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 
 class _Raw:

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from urllib.parse import quote
 
 from rs3gw.s3.core.xml import parse
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
 PATIENCE_SECONDS = 20

@@ -12,7 +12,7 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from tests.integration.s3.conftest import ROOT
+from tests.integration.s3.node_process import ROOT
 
 pytestmark = pytest.mark.long
 

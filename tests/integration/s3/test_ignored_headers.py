@@ -7,7 +7,7 @@ import pytest
 import requests
 from botocore.config import Config
 
-from tests.integration.s3.conftest import ACCESS_KEY, METRICS_TOKEN, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, METRICS_TOKEN, SECRET_KEY
 from tests.integration.s3.signing import Chunks, Signed, send
 
 BODY = b"new"

@@ -15,7 +15,7 @@ from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.core.presigned_urls import Signer, presigned_url
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards, selectors
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 KEY = "docs/größe & +.txt"
 

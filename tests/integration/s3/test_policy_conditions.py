@@ -17,8 +17,8 @@ from rs3gw.common.web import forwarded
 from rs3gw.s3.accounts.access_keys import create_access_key
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
 from tests.integration.s3.in_process import client_of_views, client_with
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 BUCKET = "records"
 OBJECT = {"Bucket": BUCKET, "Key": "a"}

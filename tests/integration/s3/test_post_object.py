@@ -15,7 +15,7 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 # A quarter of the requests that a node runs at once, by its defaults.
 # Seven in each of the two web processes; how connections spread over them is open.

@@ -20,7 +20,7 @@ from django.test import RequestFactory
 
 from rs3gw.common import identity
 from rs3gw.s3.views import endpoint
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 from tests.integration.s3.signing import Signed, send
 
 # Whatever a path, a form or a shell could take for something else.

@@ -8,7 +8,7 @@ import pytest
 import requests
 from botocore.config import Config
 
-from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 from tests.integration.s3.signing import Signed, send, sha256
 
 BODY = b"x" * 100

@@ -18,7 +18,7 @@ from rs3gw.common import identity
 from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
-from tests.integration.s3.conftest import ROOT
+from tests.integration.s3.node_process import ROOT
 from tests.servers import wait_until
 
 pytestmark = pytest.mark.long

@@ -10,8 +10,8 @@ from rs3gw.common import process_state
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import health_checks
 from rs3gw.server import web_process
+from tests.integration.server.blocking_app import GET, Gate
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder
-from tests.integration.server.test_listener import GET, Gate
 
 LONG_SECONDS = 60
 

@@ -9,24 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.server.http import HttpServer, ListenerConfig
+from tests.integration.server.blocking_app import GET, Gate
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, Servers, wait_until
 from tests.servers import patience
-
-GET = b"GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
-
-
-class Gate:
-    """An application that waits until the test lets it go on."""
-
-    def __init__(self):
-        self.entered = threading.Semaphore(0)
-        self.opened = threading.Event()
-
-    def __call__(self, environ, start_response):
-        self.entered.release()
-        assert self.opened.wait(PATIENCE_SECONDS)
-        start_response("200 OK", [])
-        return [b"done"]
 
 
 def test_busy_clients_do_not_starve_the_others(servers):

@@ -22,7 +22,7 @@ from rs3gw.common.errors import SettingError
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.tls import Certificate
-from tests.integration.s3.conftest import ACCESS_KEY, ROOT, SECRET_KEY, Node
+from tests.integration.s3.node_process import ACCESS_KEY, ROOT, SECRET_KEY, Node
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, wait_until
 
 pytestmark = pytest.mark.long

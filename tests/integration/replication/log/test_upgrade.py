@@ -1,0 +1,153 @@
+"""Nodes of different releases: changes that a peer does not understand wait, with a reason."""
+
+import json
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from cluster import conf
+from cluster import transport as cluster_transport
+from cluster.core import protocol_versions
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log.core.envelope import Batch, decode_batch, encode_batch, encode_results
+from replication.log.core.envelope import ItemResult as Result
+from replication.log.receiving import backfill
+from replication.log.receiving.applier import Sender, apply_batch
+from replication.log.sending import drain, lanes, link_breakers
+from replication.log.status import failures
+from replication.models import Delivery, Lane, PeerLink, Register
+from rs3gw.common import clock
+from rs3gw.common.vector_clock import VectorClock
+from tests.integration.cluster.peer_caller import PeerCaller
+
+OTHER = 0x2200
+
+
+class Peer:
+    """A member that speaks some versions of the protocol, and may refuse what it does not know."""
+
+    def __init__(self):
+        self.speaks, self.refuses, self.taken = "", "", []
+
+    def request(self, client, method, path, *, body=b"", **_):
+        cluster_transport.protocol_versions[client.address] = self.speaks
+        answer = b"{}"
+        if path == "/_cluster/events":
+            self.taken.append(body[0])
+            code = "parked" if self.refuses else "applied"
+            answer = encode_results(
+                [
+                    Result(actor=event.actor, seq=event.seq, code=code, reason=self.refuses)
+                    for event in decode_batch(body).events
+                ]
+            )
+        return cluster_transport.PeerResponse(200, {}, answer)
+
+
+@pytest.fixture
+def peer(region, bucket, monkeypatch):
+    region.add("node-2", OTHER)
+    lanes.ensure_lanes()
+    made = Peer()
+    monkeypatch.setattr(
+        cluster_transport.PeerClient,
+        "request",
+        lambda client, *words, **more: made.request(client, *words, **more),
+    )
+    monkeypatch.setattr(cluster_transport, "protocol_versions", {})
+    link_breakers.forget()
+    yield made
+    link_breakers.forget()
+
+
+def send():
+    """Let all lanes try now, as they do when their rest is over."""
+    past = clock.utcnow() - timedelta(seconds=1)
+    PeerLink.objects.update(probe_at=past, probed_at=None)
+    Lane.objects.update(next_attempt_at=None)
+    link_breakers.forget()
+    for pk in Lane.objects.values_list("pk", flat=True):
+        drain.drain(pk)
+
+
+@pytest.mark.parametrize(
+    ("theirs", "upgrade"), [("1-1", "upgrade 127.0.0.2:9"), ("4-5", "upgrade this node")]
+)
+def test_changes_wait_without_common_protocol_version(peer, monkeypatch, theirs, upgrade):
+    monkeypatch.setattr(protocol_versions, "OLDEST", 2)
+    monkeypatch.setattr(protocol_versions, "NEWEST", 3)
+    peer.speaks = theirs
+
+    for _ in range(2):
+        send()
+        (failure,) = failures.failures()
+        assert (failure.cause, failure.state) == ("needs_upgrade", "waiting")
+        assert upgrade in failure.said and not peer.taken
+
+    peer.speaks = "1-3"
+    send()
+    assert set(peer.taken) == {3} and not failures.failures()
+
+
+def test_change_unknown_to_peer_is_resent_after_its_upgrade(peer):
+    peer.refuses = "needs_upgrade: it knows no changes of kind 'x'"
+    sent_at = clock.utcnow()
+    send()
+    (failure,) = failures.failures()
+    assert (failure.cause, failure.state) == ("needs_upgrade", "retry")
+    assert Delivery.objects.filter(next_attempt_at__gt=sent_at).exists()
+
+    peer.refuses = ""
+    lanes.wake_lanes("node-2")
+    send()
+    assert not failures.failures()
+
+
+def test_register_of_unknown_scope_is_parked_as_needs_upgrade(region):
+    event = ReplicationEvent(
+        kind=EventKind.PUT_REGISTER, payload={"scope": "mood", "name": "n", "value": {}}
+    ).stamped(actor=OTHER, seq=1, hlc=1 << 16, context=VectorClock())
+    batch = Batch(sender_node="node-2", sender_region="us-east-1", cluster_id="c", events=(event,))
+
+    (result,) = apply_batch(batch, Sender(node_id="node-2", region="us-east-1"))
+
+    assert result.code == "parked" and result.reason.startswith("needs_upgrade: ")
+    assert not Register.objects.filter(scope="mood").exists()
+
+
+def test_page_of_unknown_entries_does_not_end_backfill(region):
+    event = ReplicationEvent.create_bucket(bucket="b")
+    page = Batch(
+        sender_node="n", sender_region="r", cluster_id="c", events=(event,), through={0: 5}
+    )
+    unknown = encode_batch(page).replace(b"create_bucket", b"create_bubble")
+    asked = []
+
+    class Member:
+        name = "there"
+
+        def request(self, method, path, **_):
+            asked.append(path)
+            body = (
+                unknown if len(asked) == 1 else encode_batch(replace(page, events=(), through={}))
+            )
+            return cluster_transport.PeerResponse(200, {}, body)
+
+    assert backfill._copy_entries(Member()) == 0
+    assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
+
+
+def test_node_advertises_protocol_range_only_beyond_version_1(region, settings, monkeypatch):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
+    assert protocol_versions.HEADER not in caller.send("GET", "/_cluster/ping").headers
+    assert "rs3gw.protocol" not in conf.metadata()
+
+    monkeypatch.setattr(protocol_versions, "NEWEST", 2)
+
+    assert caller.send("GET", "/_cluster/ping").headers[protocol_versions.HEADER] == "1-2"
+    assert conf.metadata()["rs3gw.protocol"] == "1-2"
+    refused = caller.send("POST", "/_cluster/events", b"\x09\x00")
+    assert refused.status_code == 400 and refused.headers[protocol_versions.HEADER] == "1-2"
+    assert json.loads(refused.content)["code"] == "MalformedBatch"

@@ -1,0 +1,101 @@
+"""A change from a clock that is ahead stays parked until its time has come, and then arrives."""
+
+import pytest
+
+from replication import tasks
+from replication.log.core.clock_skew import refusal_message, wait_seconds
+from replication.log.sending import drain
+from replication.log.writes import bucket_writes
+from replication.models import Delivery
+from replication.regions.rules import rule_writes
+from rs3gw.common import clock
+from tests.integration.replication.regions.region_pair import WEST, put, texts
+
+DAY_SECONDS = 86_400
+
+
+@pytest.fixture
+def set_clock(monkeypatch):
+    """Return a function that sets the wall clock so many seconds ahead."""
+    now, now_ms = clock.now, clock.now_ms
+
+    def move(seconds):
+        monkeypatch.setattr(clock, "now", lambda: now() + seconds)
+        monkeypatch.setattr(clock, "now_ms", lambda: now_ms() + seconds * 1000)
+        monkeypatch.setattr(clock, "utcnow", lambda: clock.from_ms(clock.now_ms()))
+
+    return move
+
+
+@pytest.fixture
+def write_ahead(west, set_clock, monkeypatch):
+    """Return a function that writes an object with a wrong clock, and has it refused."""
+    monkeypatch.setattr(
+        tasks.drain_lane, "apply_async", lambda kwargs, **_: drain.drain(kwargs["lane_id"])
+    )
+    bucket = bucket_writes.create_bucket(name="photos")
+    rule_writes.save_rule(bucket="photos", name="west", region=west)
+
+    def write(seconds):
+        set_clock(seconds)
+        put(bucket, "early")
+        set_clock(0)
+        tasks.sweep()
+        assert list(Delivery.objects.values_list("state", "cause")) == [("parked", "clock_skew")]
+
+    return write
+
+
+def has_arrived(regions):
+    with regions.at(WEST):
+        return "early" in texts("photos")
+
+
+def test_future_dated_change_arrives_once_clock_catches_up(regions, write_ahead, set_clock):
+    write_ahead(90)
+    set_clock(30)
+    assert not tasks.sweep()
+    assert (Delivery.objects.get().state, has_arrived(regions)) == ("parked", False)
+    set_clock(62)
+    tasks.sweep()
+    assert (Delivery.objects.get().state, has_arrived(regions)) == ("done", True)
+    assert tasks.sweep()
+
+
+def test_change_dated_a_year_ahead_is_retried_daily(regions, write_ahead, set_clock):
+    write_ahead(365 * DAY_SECONDS)
+    regions.requests.clear()
+    for hours in (1, 23, 25, 26, 48):
+        set_clock(hours * 3600)
+        tasks.sweep()
+    assert regions.requests.count("/_cluster/events") == 1
+    assert Delivery.objects.get().state == "parked"
+
+
+def test_change_parked_by_earlier_release_is_retried(regions, write_ahead, set_clock):
+    write_ahead(90)
+    Delivery.objects.update(next_attempt_at=None)
+    set_clock(62)
+    tasks.sweep()
+    assert has_arrived(regions)
+
+
+def test_setting_the_senders_clock_back_does_not_delay_a_change(regions, write_ahead, set_clock):
+    write_ahead(90)
+    # As if the sender's clock had still been wrong when the change was refused.
+    set_clock(90)
+    Delivery.objects.update(
+        settled_at=clock.utcnow(), next_attempt_at=clock.from_ms(clock.now_ms() + 61_000)
+    )
+    set_clock(62)
+    tasks.sweep()
+    assert has_arrived(regions)
+
+
+@pytest.mark.parametrize(
+    ("message", "seconds"),
+    [(refusal_message(90_000), 61), (refusal_message(20_000), 11), ("", 60)],
+    ids=["same-limit", "lower-limit", "no-figure"],
+)
+def test_retry_delay_is_derived_from_clock_skew_message(message, seconds):
+    assert wait_seconds(message, skew_max_seconds=30) == seconds

@@ -1,0 +1,51 @@
+"""Importing a bucket with all its data from every provider."""
+
+import pytest
+
+from replication.regions.importing import import_jobs
+from replication.regions.importing.core.import_plan import Options
+from replication.regions.s3_endpoints.core import SIDECAR_KEY
+from rs3gw.storage.models import ObjectVersion
+from tests.integration.replication.import_steps import entry_of, put_large, read, run_import
+from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS
+
+CROWDED = {"notes": "n" * 1945}
+
+
+@pytest.mark.parametrize("name", PROVIDERS)
+def test_bucket_is_imported_from_every_provider(connect, name):
+    far = connect(name)
+    far.put("copied", b"hello", metadata={"color": "blue"})
+    far.put("crowded", b"crowded", metadata=CROWDED)
+    far.send()
+    assert any(SIDECAR_KEY.fullmatch(key) for key in far.server.keys("photos"))
+    far.name = "photos"
+    large, _ = put_large(far, "large")
+    job = import_jobs.start(
+        bucket="here", region="far", options=Options(source="photos"), author="ann"
+    )
+    assert (run_import(job).phase, job.causes) == ("ready", {})
+    assert (read("copied"), read("crowded"), read("large")) == (b"hello", b"crowded", large)
+    assert entry_of("copied").headers.metadata == {"color": "blue"}
+    assert entry_of("crowded").headers.metadata == CROWDED
+    assert set(ObjectVersion.objects.filter(bucket__name="here").values_list("key", flat=True)) == {
+        "copied",
+        "crowded",
+        "large",
+    }
+
+
+def test_corrupt_large_download_is_fetched_again(connect):
+    far = connect("amazon")
+    far.server.buckets["photos"] = {}
+    far.name = "photos"
+    large, tag = put_large(far, "large")
+    far.server.garbled = ["large"]
+    job = import_jobs.start(
+        bucket="here", region="far", options=Options(source="photos"), author="ann"
+    )
+    assert run_import(job).causes == {"cannot be read there": 1}
+    assert read("large") is None
+    import_jobs.finish(job, author="ann")
+    assert run_import(job).state == "done"
+    assert (read("large"), entry_of("large").etag) == (large, tag)

@@ -1,0 +1,60 @@
+"""Bandwidth limits apply within a request too; uses a fake clock."""
+
+import os
+
+import pytest
+
+from replication.log.sending import drain, lanes, large_transfers, throttling
+from replication.log.status import lane_counters
+from replication.log.writes import bandwidth_limits
+from replication.models import Lane
+from rs3gw.common import clock
+from tests.integration.replication.fake_clock import Clock
+
+KIB, MIB = 1024, 2**20
+
+
+def drain_all():
+    lanes.ensure_lanes()
+    for lane in Lane.objects.filter(destination="far"):
+        drain.drain(lane.pk)
+
+
+def test_throttled_large_body_does_not_block_small_changes(far, monkeypatch):
+    drain_all()
+    bandwidth_limits.save_limit(scope="region", name="far", bytes_per_second=50 * KIB)
+    Clock(monkeypatch)
+    data = os.urandom(5 * MIB)
+    far.put("large", data)
+    far.put("small", b"x")
+    began = clock.monotonic()
+    drain_all()
+    assert far.read("small") == b"x"
+    assert far.head("large") is None
+    assert clock.monotonic() - began < 2
+    # Refused before its body is sent, once, because the bucket has to be made again.
+    far.client.delete_object(Bucket=far.bucket.name, Key="small")
+    far.client.delete_bucket(Bucket=far.bucket.name)
+    pauses = []
+    monkeypatch.setattr(lane_counters, "sent", lambda _, size, waited=0.0: pauses.append(waited))
+    began = clock.monotonic()
+    [waiting] = large_transfers.due()
+    large_transfers.carry(*waiting)
+    assert large_transfers.due() == []
+    # That is longer than a turn: what a server has of a single request would be lost.
+    assert clock.monotonic() - began == pytest.approx(5 * MIB / (50 * KIB), rel=0.05)
+    assert max(pauses) < 1
+    assert far.read("large") == data
+
+
+def test_halted_transfer_is_retried_without_marking_region_failed(far, monkeypatch):
+    drain_all()
+    far.put("large", os.urandom(20 * MIB))
+    drain_all()
+    monkeypatch.setattr(throttling, "is_stopped", lambda *_: True)
+    monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
+    [waiting] = large_transfers.due()
+    far.send()
+    assert far.head("large") is None
+    assert large_transfers.due() == [waiting]
+    assert far.waiting() == [("retry", "")]

@@ -1,0 +1,91 @@
+"""Canaries to members, and the sync status of a destination."""
+
+import hashlib
+
+import pytest
+
+from cluster import transport as cluster_transport
+from cluster.request_signing import body_sha256
+from replication.log.senders import Route
+from replication.log.sending import lane_routes, lanes
+from replication.log.sending.event_transport import PeerSender
+from replication.models import Comparison, JobState, LinkCanary
+from replication.regions.sync_status import canaries
+from replication.regions.sync_status.core.in_sync import Evidence, Limits, judge
+from rs3gw.common import clock
+from tests.integration.cluster.peer_caller import PeerCaller
+
+
+class Peer:
+    """A peer that answers the hash of what it was sent, or of something else."""
+
+    name = "there"
+
+    def __init__(self, spoils=b""):
+        self.spoils = spoils
+
+    def request(self, method, path, *, body=b"", **_):
+        digest = hashlib.sha256(body + self.spoils).hexdigest().encode()
+        return cluster_transport.PeerResponse(status=200, headers=None, body=digest)
+
+
+@pytest.fixture
+def member(region, monkeypatch):
+    region.add("node-2", 5 << 8)
+    lanes.ensure_lanes()
+
+    def answer(client):
+        route = Route(connect=lambda: PeerSender(client), select=lambda entry: None)
+        monkeypatch.setattr(lane_routes, "route_of", lambda lane: route)
+
+    return answer
+
+
+def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
+    member(Peer())
+    assert not canaries.links()[0].truth.is_in_sync
+    assert canaries.send_canaries() == 1
+    Comparison.objects.create(
+        peer="node-2",
+        state=JobState.DONE,
+        created_at=clock.utcnow(),
+        finished_at=clock.utcnow(),
+    )
+    (link,) = canaries.links()
+    assert (link.destination, link.truth.reasons) == ("node-2", ())
+    assert link.truth.is_in_sync
+
+
+def link_with(**backlog):
+    evidence = Evidence(compared_age_seconds=1, is_equal=True, canary_age_seconds=1, **backlog)
+    truth = judge(evidence, Limits(compared_seconds=60, canary_seconds=60))
+    return canaries.LinkTruth(kind="region", destination="eu", evidence=evidence, truth=truth)
+
+
+@pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
+def test_link_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
+    reports = iter([[link_with(waiting=1, waiting_seconds=age_seconds)], [link_with()]])
+    monkeypatch.setattr(canaries, "links", lambda: next(reports))
+    assert [link.truth.is_in_sync for link in canaries.settled_links()] == [is_in_sync]
+
+
+def test_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
+    monkeypatch.setattr(canaries, "SETTLE_SECONDS", 0.3)
+    monkeypatch.setattr(canaries, "links", lambda: [link_with(waiting=1, waiting_seconds=0.1)])
+    assert not canaries.settled_links()[0].truth.is_in_sync
+
+
+def test_corrupted_canary_is_reported(member):
+    member(Peer(spoils=b"!"))
+    assert canaries.send_canaries() == 0
+    assert "not what was written" in LinkCanary.objects.get().error
+
+
+@pytest.mark.parametrize("size_bytes", [10, 40_000])
+def test_canary_endpoint_returns_hash_of_data_read_back(region, settings, size_bytes):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    data = b"c" * size_bytes
+    peer = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
+
+    assert peer.send("POST", "/_cluster/canary", data).content.decode() == body_sha256(data)
+    assert int(peer.send("GET", "/_cluster/space").content) > 0

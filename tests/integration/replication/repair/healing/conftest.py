@@ -1,0 +1,63 @@
+"""A node among pretended members, for tests of where bodies lie."""
+
+import os
+import shutil
+
+import pytest
+from django.conf import settings as django_settings
+
+from cluster import transport
+from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.writes import bucket_writes, object_writes
+from rs3gw.common import identity, process_state
+from rs3gw.storage import blobs, body_upkeep, clock_shards
+from rs3gw.storage.core.objects import ObjectHeaders
+from tests.integration.replication.repair.healing.region import Region, create_row
+
+LARGE_BYTES = 50_000
+
+
+@pytest.fixture
+def region(db, settings, monkeypatch):
+    """Put node-1, which is real, into a region whose other members are pretended."""
+    settings.RS3GW_CLUSTER_ENABLED = True
+    settings.RS3GW_CLUSTER_SEED_NODES = []
+    settings.RS3GW_REPLICATION_FACTOR = 2
+    settings.RS3GW_BLOB_GRACE_SECONDS = 0.0
+    process_state.reset()
+    identity.ensure()
+    clock_shards.init_clock()
+    create_row(identity.load().node_id, is_self=True)
+    made = Region()
+    for name in ("request", "send_stream", "open_stream"):
+        method = getattr(made, name)
+
+        def call(client, *args, _method=method, **kwargs):
+            return _method(client, *args, **kwargs)
+
+        monkeypatch.setattr(transport.PeerClient, name, call)
+    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    yield made
+    shutil.rmtree(body_upkeep.quarantine_directory(), ignore_errors=True)
+
+
+@pytest.fixture
+def bucket(region):
+    return bucket_writes.create_bucket(name="photos")
+
+
+@pytest.fixture
+def put(bucket):
+    """Store an object of random bytes here; the value is (sha256, bytes, entry)."""
+
+    def write(key, size_bytes=LARGE_BYTES):
+        data = os.urandom(size_bytes)
+        body = blobs.stage([data])
+        entry = object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
+        path = blobs.file_path(entry.sha256)
+        if path.exists():
+            os.utime(path, (1, 1))
+        assert (len(data) <= django_settings.RS3GW_INLINE_BODY_MAX_BYTES) != path.exists()
+        return entry.sha256, data, entry
+
+    return write

@@ -1,0 +1,106 @@
+"""The sums that a node keeps always equal those that it would compute from its index."""
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from django.db import connection, transaction
+
+from replication.log.writes import bucket_writes, object_writes
+from replication.models import IndexChange, IndexSum, IndexSumState
+from replication.repair.anti_entropy import index_sums
+from replication.repair.core.sum_arithmetic import runs, sum_by_span
+from rs3gw.common import identity
+from rs3gw.storage import clock_shards
+from rs3gw.storage.core.attribute_merging import TAGGING
+from rs3gw.storage.models import ObjectVersion
+from tests.integration.replication.index_rows import add_rows, put
+
+
+@pytest.fixture
+def bucket(db):
+    identity.ensure()
+    clock_shards.init_clock()
+    made = bucket_writes.create_bucket(name="photos")
+    put(made, "first", "text")
+    stored_sums()
+    return made
+
+
+def stored_sums():
+    assert any(index_sums.update() for _ in range(20))
+    assert not IndexChange.objects.exists()
+    return set(IndexSum.objects.values_list("actor", "span", "total"))
+
+
+def recomputed_sums():
+    for model in (IndexChange, IndexSum, IndexSumState):
+        model.objects.all().delete()
+    return stored_sums()
+
+
+def test_span_sums_match_known_values():
+    assert sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"}) == {(512, 1): 886338533108723}
+    assert runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monkeypatch):
+    monkeypatch.setattr(index_sums, "RECOUNT_ROWS", 3)
+    monkeypatch.setattr(index_sums, "FOLD_ROWS", 4)
+    rng = random.Random(seed)
+    add_rows(40, step=20_000)
+    IndexChange.objects.all().delete()
+    position = index_sums.START
+    while position:
+        for _ in range(3):
+            key = f"row-{rng.randrange(40)}"
+            put(bucket, key, "new")
+            for _ in range(rng.randrange(3)):
+                object_writes.set_attribute(
+                    bucket=bucket, key=key, version_id=None, name=TAGGING, value=lambda _: {}
+                )
+            if rng.random() < 0.3:
+                object_writes.delete_object(bucket=bucket, key=key, version_id="null")
+            if rng.random() < 0.2:
+                index_sums.fold()
+        position, _ = index_sums.recount(position)
+    assert stored_sums() == recomputed_sums() != set()
+
+
+def test_sums_follow_moved_entries_and_are_deleted_with_bucket(bucket):
+    before = stored_sums()
+    other = bucket_writes.create_bucket(name="other")
+    ObjectVersion.objects.update(bucket=other)
+    assert before != stored_sums() == recomputed_sums()
+    other.delete()
+    assert stored_sums() == set()
+
+
+def test_dropped_trigger_is_recreated_on_next_update(bucket):
+    table = " ON storage_objectversion" if connection.vendor == "postgresql" else ""
+    with connection.cursor() as cursor:
+        cursor.execute(f"DROP TRIGGER storage_objectversion_sum_insert{table}")
+    put(bucket, "unrecorded", "text")
+    index_sums.update(recount_rows=1)
+    put(bucket, "recorded", "text")
+    assert stored_sums() == recomputed_sums()
+
+
+@pytest.mark.django_db(transaction=True)
+def test_sums_stay_correct_with_concurrent_writers_and_workers(bucket, caplog):
+    def repeat(number):
+        try:
+            for turn in range(25):
+                if number < 3:
+                    with transaction.atomic():
+                        put(bucket, f"{number}/{turn % 5}", "text")
+                else:
+                    index_sums.update(recount_rows=turn % 2 * 1000)
+        finally:
+            connection.close()
+
+    with ThreadPoolExecutor(5) as pool:
+        list(pool.map(repeat, range(5)))
+    assert stored_sums() == recomputed_sums()
+    assert "did not match" not in caplog.text

@@ -1,0 +1,194 @@
+"""Named policies, groups and limited keys: what they allow, and how administrators manage them."""
+
+import json
+from importlib import import_module
+
+import pytest
+from django.apps import apps
+from django.contrib.auth import get_user_model
+from django.urls import reverse
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.writes import register_writes
+from rs3gw.config import services as config
+from rs3gw.config.core.document import BadConfiguration
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from rs3gw.s3.accounts import access_keys, groups_and_policies, users
+from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
+from tests.integration.rest_requests import send
+from tests.integration.s3.in_process import client_with
+from tests.integration.s3.sample_policies import (
+    EVERYTHING,
+    READ,
+    WRITE,
+    allowed,
+    client_of,
+    outcome,
+    policy,
+)
+
+
+@pytest.fixture(autouse=True)
+def shop(bucket, put_object):
+    put_object(bucket, "cat")
+    groups_and_policies.put_policy("read", READ)
+    return users.create_user(user_id="shop", account_id="root")
+
+
+def test_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
+    s3 = client_of("shop")
+    for method, path, body, expected in [
+        ("put", "s3-policies/write", {"policy": WRITE}, set()),
+        ("put", "s3-groups/Photo editors", {"attached_policies": ["write"]}, set()),
+        ("post", "s3-policies/read/attach", {"user": "shop"}, {"read"}),
+        ("post", "s3-groups/Photo editors/add", {"user": "shop"}, {"read", "write"}),
+        ("put", "s3-groups/Photo editors", {"is_enabled": False}, {"read"}),
+        ("put", "s3-groups/Photo editors", {"is_enabled": True}, {"read", "write"}),
+        ("put", "s3-policies/write", {"policy": policy("s3:*", effect="Deny")}, set()),
+        ("post", "s3-groups/Photo editors/remove", {"user": "shop"}, {"read"}),
+        ("post", "s3-policies/read/detach", {"user": "shop"}, set()),
+        ("patch", "s3-users/shop", {"attached_policies": ["read"]}, {"read"}),
+    ]:
+        assert send(api, method, f"/api/{path}", body).status_code in (200, 204)
+        assert allowed(s3) == expected, (path, body)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body", "words"),
+    [
+        ("put", "s3-policies/bad", {"policy": "{}"}, "Missing required field"),
+        ("put", "s3-groups/new", {"attached_policies": ["nope"]}, "no policy nope"),
+        ("put", "s3-groups/new", {"members": ["nobody"]}, "no user nobody"),
+        ("put", "s3-groups/new", {"members": ["root"]}, "root is an account"),
+        ("post", "s3-policies/read/attach", {}, "either a user or a group"),
+        ("patch", "s3-users/shop", {"groups": ["nope"]}, "no group nope"),
+        ("delete", "s3-policies/read", None, "from group staff"),
+        ("delete", "s3-groups/staff", None, "first: shop"),
+    ],
+)
+def test_refused_change_gives_reason_and_changes_nothing(api, method, path, body, words):
+    groups_and_policies.put_group("staff", attached_policies=["read"], members=["shop"])
+    before = config.export()
+
+    answer = send(api, method, f"/api/{path}", body)
+
+    assert answer.status_code in (400, 404, 409)
+    assert words in answer.content.decode()
+    assert config.export() == before
+
+
+def test_form_leaves_omitted_fields_as_they_are(api):
+    groups_and_policies.put_group("staff", attached_policies=["read"])
+    s3, form = client_of("shop", access_key_id="KEY"), "application/x-www-form-urlencoded"
+
+    api.patch("/api/s3-users/shop", "groups=staff", form)
+    api.patch("/api/access-keys/KEY", f"policy={READ}", form)
+    api.put("/api/s3-groups/staff", "members=shop", form)
+
+    assert allowed(s3) == {"read"}
+
+
+def test_policy_that_another_node_deleted_denies_everything(shop):
+    users.put_user_policy(shop, "all", EVERYTHING)
+    users.update_user(shop, attached_policies=["read"])
+    register_writes.delete_register(scope=groups_and_policies.POLICY_SCOPE, name="read")
+
+    assert allowed(client_of("shop")) == set()
+
+
+def test_policy_of_a_key_only_narrows_and_survives_rotation(shop):
+    users.update_user(shop, attached_policies=["read"])
+    old, _ = access_keys.create_access_key(policy=READ)
+    key, secret = access_keys.rotate_access_key(old, overlap_seconds=0)
+    s3 = client_with(key.access_key_id, secret)
+
+    assert allowed(client_of("shop", policy=EVERYTHING)) == allowed(s3) == {"read"}
+    assert outcome(s3.delete_bucket_policy, Bucket="photos") == "AccessDenied"
+    assert outcome(s3.create_bucket, Bucket="more") == "AccessDenied"
+    access_keys.limit_access_key(key, "")
+    assert allowed(s3) == {"read", "write"}
+
+
+def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
+    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
+
+    for method, path in [("put", "s3-policies/new"), ("post", "access-keys")]:
+        assert b"Upgrade node-2" in send(api, method, f"/api/{path}", {"policy": READ}).content
+
+
+def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
+    groups_and_policies.put_group("staff")
+    for change, has_account in [
+        (lambda: groups_and_policies.set_attached("read", shop, is_attached=True), False),
+        (lambda: users.put_user_policy(shop, "all", EVERYTHING), False),
+        (lambda: users.update_user(shop, attached_policies=[]), True),
+        (lambda: groups_and_policies.put_group("staff", members=["shop"]), False),
+        (lambda: groups_and_policies.put_group("staff", members=[]), True),
+    ]:
+        change()
+        assert (registers.read(users.USER_SCOPE, "shop")["account_id"] == "root") == has_account
+        assert users.get_user("shop").account_id == "root"
+
+
+def test_upgrade_enforces_limits_that_older_release_only_stored(shop):
+    groups_and_policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
+    groups_and_policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
+    users.put_user_policy(shop, "write", WRITE)
+    users.update_user(shop, attached_policies=["read"])
+    user, limited = client_of("shop"), client_of("root", policy=READ)
+    S3User.objects.filter(pk=shop.pk).update(
+        account_id="(limited)", groups=[], attached_policies=[]
+    )
+    AccessKey.objects.filter(policy=READ).update(owner="(limited)", policy="")
+
+    import_module("rs3gw.s3.migrations.0008_received_limits").apply_limits(apps, None)
+
+    assert allowed(user) == allowed(limited) == {"read"}
+
+
+def test_configuration_creates_exports_and_prunes_policies_and_groups():
+    wanted = {
+        "policies": {"write": {"policy": json.loads(WRITE)}},
+        "groups": {"staff": {"attached_policies": ["write"]}},
+        "users": {"root": {}, "app": {"account_id": "root", "groups": ["staff"]}},
+        "access_keys": {"KEY": {"policy": json.loads(READ), "secret_from_env": "SECRET"}},
+    }
+    config.apply(config.plan(wanted, is_pruning=True), secret_of=lambda _: "s" * 8, author="")
+
+    assert config.plan(wanted).changes == ()
+    assert allowed(client_of("app")) == {"write"}
+    assert allowed(client_with("KEY", "s" * 8)) == {"read"}
+    with pytest.raises(BadConfiguration, match="its groups include staff"):
+        config.plan({"groups": {}}, is_pruning=True)
+    config.apply(config.plan(dict.fromkeys(wanted), is_pruning=True), secret_of=str, author="")
+    assert config.export()["policies"] == config.export()["groups"] == {}
+
+
+def test_admin_manages_policies_and_groups(console, shop):
+    console.post(reverse("admin:s3_s3policy_add"), {"name": "write", "document": WRITE})
+    group = {"name": "staff", "attached_policies": "write", "members": "shop", "is_enabled": "on"}
+    console.post(reverse("admin:s3_s3group_add"), group)
+    s3 = client_of("shop")
+    assert allowed(s3) == {"write"}
+    assert b"group staff" in console.get(reverse("admin:access")).content
+    assert (
+        b"Allow s3:PutObject on *" in console.get(reverse("admin:s3_s3policy_changelist")).content
+    )
+
+    console.post(reverse("admin:s3_s3user_change", args=[shop.pk]), {"attached_policies": "read"})
+    assert allowed(s3) == {"read"}
+
+
+def test_operator_has_read_only_access_to_policies_and_groups(client):
+    groups_and_policies.put_group("staff", attached_policies=["read"], members=["shop"])
+    person = get_user_model().objects.create_user("operator", is_staff=True)
+    people.set_role(person, Role.OPERATOR)
+    client.force_login(person)
+
+    for model, path, words in [(S3Policy, "policies", b"GetObject"), (S3Group, "groups", b"shop")]:
+        url = reverse(f"admin:s3_{model._meta.model_name}_change", args=[model.objects.get().pk])
+        assert words in client.get(url).content
+        assert client.post(url, {}).status_code == 403
+        assert send(client, "put", f"/api/s3-{path}/new", {}).status_code == 403

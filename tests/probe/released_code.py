@@ -1,0 +1,24 @@
+"""The code of earlier releases."""
+
+import io
+import subprocess
+import tarfile
+
+from tests.probe.cluster import ROOT
+
+# Commits whose data and nodes this release takes over.
+RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
+
+
+def code_of(commit, place):
+    """Unpack the code of a commit, and return its `manage.py`."""
+    words = ["git", "-C", str(ROOT), "archive", commit, "--", "manage.py", "CHANGELOG.md"]
+    words += ["rs3gw", "cluster", "replication", "templates", "docs/settings.md"]
+    done = subprocess.run(words, capture_output=True, check=False)
+    assert not done.returncode, (
+        f"This test starts the code of commit {commit[:7]}, which this clone does not have. Fetch "
+        f"the whole history: git fetch --unshallow\n{done.stderr.decode()}"
+    )
+    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
+        archive.extractall(place, filter="data")
+    return place / "manage.py"

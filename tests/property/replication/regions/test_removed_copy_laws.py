@@ -1,0 +1,84 @@
+"""A copy that rules remove and restore converges, and no other version is affected."""
+
+import random
+from dataclasses import replace
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from rs3gw.storage.core.placing import HERE, decided_hlc, is_away, placed
+from rs3gw.storage.core.siblings import in_conflict, key_context, latest, winner
+from tests.property.replication.key_histories import histories, joined
+
+
+@st.composite
+def stories(draw):
+    """Return writes to one key, and what rules decided about copies of some of them."""
+    writes = draw(histories())
+    told = list(writes)
+    for index, hlc, is_here, hides in draw(
+        st.lists(
+            st.tuples(st.integers(0, 6), st.integers(0, 4), st.booleans(), st.booleans()),
+            max_size=6,
+        )
+    ):
+        write = writes[index % len(writes)]
+        if write.is_tombstone:
+            continue
+        number = placed(hlc, is_here=is_here)
+        if is_here:
+            told.append(replace(write, placing=max(number, HERE)))
+        else:
+            told.append(replace(write, placing=number, is_tombstone=not hides, is_marker=hides))
+    return writes, told
+
+
+def states(siblings):
+    return {(s.stamp, s.placing, s.is_delete()) for s in siblings}
+
+
+@settings(max_examples=200)
+@given(stories(), st.randoms(use_true_random=False))
+def test_removals_and_restores_converge_in_any_order(story, rng: random.Random):
+    _, told = story
+    delivered = told + rng.choices(told, k=3)
+    rng.shuffle(delivered)
+    assert joined(delivered) == joined(told)
+
+
+@given(stories())
+def test_removal_and_restore_preserve_stamps_and_context(story):
+    writes, told = story
+    assert {s.stamp for s in joined(told)} == {s.stamp for s in joined(writes)}
+    assert key_context(joined(told)) == key_context(joined(writes))
+
+
+@given(stories())
+def test_removed_copy_does_not_hide_concurrent_writes(story):
+    _, told = story
+    state = joined(told)
+    present = [s for s in state if not s.is_away]
+    if present:
+        assert winner(state) == winner(present)
+        assert latest(state) == latest(present)
+        assert in_conflict(state) == in_conflict(present)
+    else:
+        assert latest(state).is_delete()
+
+
+@given(stories())
+def test_later_restore_brings_back_same_version(story):
+    writes, told = story
+    for sibling in joined(told):
+        if sibling.is_away:
+            written = next(w for w in writes if w.stamp == sibling.stamp)
+            back = replace(written, placing=placed(9, is_here=True))
+            assert back in joined([*told, back])
+            assert back in joined([back, *told])
+
+
+@given(st.integers(0, 2**58), st.booleans())
+def test_placement_decision_round_trips_through_its_number(hlc, is_here):
+    number = placed(hlc, is_here=is_here)
+    assert (decided_hlc(number), is_away(number)) == (hlc, not is_here)
+    assert number < 2**63
