@@ -130,23 +130,23 @@ def stub_region_response(monkeypatch):
     return tell
 
 
-def test_topology_merges_rules_of_both_regions(console, bucket, region, other_region_tells):
+def test_topology_merges_rules_of_both_regions(console, bucket, region, stub_region_response):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     assert console.get("/api/topology/").json()["silent"] == ["eu-west-1"]
-    other_region_tells(edges_back(changes_bodies=True))
+    stub_region_response(edges_back(changes_bodies=True))
     found = console.get("/api/topology/").json()
     assert [edge["origin"]["region"] for edge in found["edges"]] == ["us-east-1", "eu-west-1"]
     assert "both directions" in found["warnings"][0]
 
 
 def test_body_transform_is_refused_for_bidirectional_replication(
-    bucket, region, other_region_tells
+    bucket, region, stub_region_response
 ):
-    other_region_tells(edges_back())
+    stub_region_response(edges_back())
     steps = ({"kind": "recompress", "encoding": "gzip"},)
     with pytest.raises(ControlError, match="both directions"):
         rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
-    other_region_tells({"rules": []})
+    stub_region_response({"rules": []})
     rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
 
 
