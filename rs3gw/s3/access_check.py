@@ -1,4 +1,4 @@
-"""Answers "Why was this denied?": passes a made-up request through `authorization`."""
+"""Explains "Why was this denied?": passes a simulated request through `authorization`."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -106,7 +106,7 @@ def check(attempt: Attempt) -> Explanation:
 
 
 def _with_cause(found: Explanation, action: str, request: S3Request) -> Explanation:
-    """Say why another action than the one that was asked for decides."""
+    """Add to the summary why an action other than the requested one decides."""
     if found.action == action:
         return found
     if found.action == "s3:ListBucket":
@@ -215,7 +215,7 @@ def _condition_values(text: str) -> dict[str, tuple[str, ...]]:
 
 
 def _caller(attempt: Attempt) -> tuple[Identity, str]:
-    """Return the sender, and why its credentials are refused; "" if they are accepted."""
+    """Return the caller, and why its credentials are refused; "" if they are accepted."""
     claim = ANONYMOUS.claim._replace(scope="s3", amz_date=f"{clock.utcnow():%Y%m%dT%H%M%SZ}")
     key_id = attempt.access_key_id
     if key_id:

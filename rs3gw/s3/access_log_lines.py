@@ -1,4 +1,4 @@
-"""The lines that a request leaves in server access logs, with the fields of Amazon's format."""
+"""Formats the server access log lines of a request, in Amazon's format."""
 
 import re
 from collections.abc import Iterable
@@ -24,7 +24,7 @@ def is_logged(bucket: Bucket) -> bool:
 def own_access(
     request: S3Request, operation: str, response: HttpResponseBase, bytes_in: int
 ) -> Access:
-    """Return what an answered request has done in the bucket that it was sent to."""
+    """Return the log entry of a completed request, for the bucket that it was sent to."""
     return Access(
         request.bucket,
         log_names.NAMES[operation],

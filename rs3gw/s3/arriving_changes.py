@@ -1,4 +1,4 @@
-"""Tells the gate for other regions' changes what a bucket's S3 settings say about them."""
+"""Evaluates a bucket's S3 settings for the gate, which checks changes from other regions."""
 
 from collections.abc import Mapping
 from dataclasses import replace

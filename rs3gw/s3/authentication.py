@@ -1,4 +1,4 @@
-"""Who sent an S3 request: find the access key and check the signature."""
+"""Authenticates S3 requests: finds the access key and verifies the signature."""
 
 import base64
 import hashlib
@@ -22,7 +22,7 @@ CACHE_KEYS_MAX = 10_000
 SIGNED_PREFIX = "STREAMING-AWS4-"
 _PAYLOAD_KINDS = frozenset({"", signature_v4.UNSIGNED_PAYLOAD, *chunked_bodies.KINDS})
 _URL_V4 = frozenset({"X-Amz-Algorithm", "X-Amz-Signature"})
-# Texts with this header contain a key of the client, so answers leave them out.
+# Texts with this header contain a key of the client, so responses leave them out.
 _CUSTOMER_KEY = "customer-key:"
 _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 # Many clients sign for us-east-1 whatever the endpoint is.
@@ -62,7 +62,7 @@ def usable_key(access_key_id: str, token: str) -> cached_users.KeyFacts:
 
 
 def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Identity:
-    """Return who signed a request; `ANONYMOUS` for one without a signature.
+    """Return the identity that signed a request; `ANONYMOUS` for one without a signature.
 
     For the service `sts`, `request.declared_sha256` must be the hash of the body that was read.
 
@@ -191,7 +191,7 @@ def _unknown_payload(declared: str) -> S3Error:
 
 
 def authenticate_form(fields: Mapping[str, str]) -> Identity:
-    """Return who signed an upload form; `ANONYMOUS` for a form without a policy."""
+    """Return the identity that signed an upload form; `ANONYMOUS` for a form without a policy."""
     policy = fields.get("policy")
     if policy is None:
         if any(name in fields for name in _SIGNING_FIELDS):
@@ -252,7 +252,7 @@ def _check_single(request: S3Request) -> None:
 
 
 def _claim_in_url(request: S3Request) -> signature_v4.Claim | None:
-    """Return the claim of a presigned URL, None without one; refuse other kinds of signatures."""
+    """Return a presigned URL's signature, None without one; refuse other kinds of signatures."""
     authorization = request.headers.get("authorization", "")
     if authorization.startswith("AWS "):
         message = f"Signature version 2 is accepted in presigned URLs only. {USE_V4}"

@@ -1,4 +1,4 @@
-"""Whether the sender of a request may do what it asks for."""
+"""Authorizes S3 requests against policies and access control lists."""
 
 from collections.abc import Mapping
 from itertools import chain
@@ -46,7 +46,7 @@ _NO_CONTEXT: dict[str, tuple[str, ...]] = {}
 
 
 class Target(NamedTuple):
-    """What an action is done to.
+    """The resource of an action.
 
     Attributes:
         key: "" for the bucket itself.
@@ -147,7 +147,7 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
     # The bucket's owner may do anything to its own objects.
     if is_open and (entry is None or entry.headers.owner in ("", bucket.owner)):
         return
-    # Only those who may list a bucket are told which keys do not exist.
+    # Only callers who may list a bucket learn which keys do not exist.
     is_read = target.key and action.startswith("s3:Get")
     if is_read and (entry is None or entry.is_delete_marker) and not owns_bucket:
         require(request, "s3:ListBucket", Target(bucket, prefix=target.key))
@@ -166,8 +166,8 @@ def _is_allowed(request: S3Request, question: Question) -> bool:
         return False
     if decide(question):
         return True
-    # An upload that has ended has no headers, and nothing can be written to it. Its client is told
-    # NoSuchUpload, or gets the answer to its completion again.
+    # An upload that has ended has no headers, and nothing can be written to it. Its client gets
+    # NoSuchUpload, or the response to its completion again.
     return (
         operation in CONTINUING_OPERATIONS
         and question.action == "s3:PutObject"
@@ -228,8 +228,10 @@ def is_denied(
     rights = request.caller.rights or _plain_rights(request.caller)
     facts = policy_context.facts_of(request, rights, "")
     facts.action, facts.query = action, parameters
-    ask = Ask(rights.principal, action, resource, RequestContext(facts))
-    return any(policy.decide(ask) == "deny" for policy in chain(rights.policies, *rights.limits))
+    policy_query = Ask(rights.principal, action, resource, RequestContext(facts))
+    return any(
+        policy.decide(policy_query) == "deny" for policy in chain(rights.policies, *rights.limits)
+    )
 
 
 def context_of(request: S3Request) -> Context:

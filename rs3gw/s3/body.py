@@ -54,7 +54,7 @@ def receive_file(
     """Receive the file of a form, and check it against the digests in the form's fields.
 
     Args:
-        put: The PutObject that the form stands for, its fields as headers.
+        put: The equivalent PutObject, with the form's fields as headers.
         pieces: The bytes of the file.
     """
     md5_hex = _declared_md5(put.headers)

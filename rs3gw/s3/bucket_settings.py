@@ -50,7 +50,7 @@ class BucketSettings:
         acl: None when no list was put.
         backpressure: When writes are delayed or refused because other nodes lag behind.
         is_open: Whether the bucket's owner may do everything: no policy or empty list forbids it.
-        read_through_from: The regions to ask for an object that is not here.
+        read_through_from: The regions to query for an object that is missing locally.
     """
 
     texts: Mapping[str, str] = field(default_factory=dict)

@@ -34,7 +34,7 @@ def put_cors(request: S3Request) -> HttpResponse:
 
 
 def preflight(request: S3Request) -> HttpResponse:
-    """Answer the OPTIONS request by which a browser asks whether it may send another one."""
+    """Respond to a browser's CORS preflight (OPTIONS) request."""
     origin = request.headers.get("origin", "")
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
@@ -52,21 +52,21 @@ def preflight(request: S3Request) -> HttpResponse:
     rules = config.cors
     if not rules:
         raise S3Error("AccessForbidden", "CORSResponse: CORS is not enabled for this bucket.")
-    answer = _cors_headers(request, rules, method, _requested_headers(request))
-    if answer is None:
+    cors_headers = _cors_headers(request, rules, method, _requested_headers(request))
+    if cors_headers is None:
         raise S3Error(
             "AccessForbidden",
             "CORSResponse: This CORS request is not allowed. No rule of the bucket's CORS "
             "configuration matches its Origin, Access-Control-Request-Method and "
             "Access-Control-Request-Headers.",
         )
-    return Answer(headers=answer)
+    return Answer(headers=cors_headers)
 
 
 def add_headers_for(request: S3Request, response: HttpResponseBase) -> None:
-    """Add CORS headers to any answer, errors too.
+    """Add CORS headers to any response, errors too.
 
-    Without an Origin header, or when no rule matches, the answer stays as it is: the browser then
+    Without an Origin header, or when no rule matches, the response is unchanged: the browser then
     hides it from the script.
     """
     headers = request.headers

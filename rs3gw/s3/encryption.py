@@ -1,6 +1,6 @@
 """Encryption of objects at rest: with keys of this server (SSE-S3) or of the client (SSE-C).
 
-Each object has a data key of its own. For SSE-S3 it is random and stored wrapped by the keyring.
+Each object has its own data key. For SSE-S3 it is random and stored wrapped by the keyring.
 For SSE-C it is derived from the client's key, of which only the MD5 is stored.
 """
 
@@ -54,7 +54,7 @@ class Sealing:
 
     Attributes:
         data_key: 32 bytes; None without encryption.
-        description: What is stored with the object to decrypt it.
+        description: The metadata stored with the object to decrypt it.
     """
 
     data_key: bytes | None

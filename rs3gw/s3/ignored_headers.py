@@ -10,7 +10,7 @@ from rs3gw.common import shared_state
 from rs3gw.s3 import request_counters
 
 logger = logging.getLogger(__name__)
-# Clients choose the names, so only so many get a label and a log line of their own.
+# Clients choose the names, so the number of labels and log lines is capped.
 NAMES_MAX = 100
 OTHER = "other"
 _PLAIN_NAME = re.compile(r"[a-z0-9_.-]{1,80}")

@@ -1,4 +1,4 @@
-"""Collects the facts of an S3 request that the conditions of policies ask about."""
+"""Collects the attributes of an S3 request that policy conditions test."""
 
 import json
 from collections.abc import Mapping

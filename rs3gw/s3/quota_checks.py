@@ -1,6 +1,6 @@
 """Refuse writes that would take a bucket or its account over its quota.
 
-A process asks the database at most once a second what is held, and adds what it accepts meanwhile.
+A process reads the usage from the database at most once a second, and adds the writes it accepts.
 So writes that overlap or arrive within the same second may exceed a quota together. Copies from
 other nodes are never refused. Parts of unfinished uploads count on the node that has them.
 """
@@ -27,7 +27,7 @@ KEPT_MAX = 10_000
 @dataclass(slots=True)
 class _Held:
     amount: Amount
-    asked_at: float
+    read_at: float
     is_exact: bool
 
 
@@ -49,7 +49,7 @@ def check_request(request: S3Request, key: str = "") -> None:
 
 
 def declared_bytes(request: S3Request) -> int:
-    """Return the length of a request's content; 0 if its headers do not tell."""
+    """Return the length of a request's content; 0 if its headers declare none."""
     is_framed = request.declared_sha256.startswith("STREAMING-")
     size = request.headers.get(
         "x-amz-decoded-content-length" if is_framed else "content-length", ""
@@ -90,7 +90,7 @@ def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -
 
 
 def forget_bucket(bucket: Bucket) -> None:
-    """Have the next write ask the database what a bucket and its account hold."""
+    """Drop the cached usage of a bucket and its account, so the next write reads it again."""
     for kind, name, _, _ in _quotas_of(bucket):
         _held.pop(_title(kind, name), None)
 
@@ -105,16 +105,16 @@ def _title(kind: str, name: str) -> str:
 
 
 def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_Held, Amount]]:
-    """Return what each quota holds and what a write adds to it, or raise QuotaExceeded."""
+    """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
     for kind, name, quota, buckets in _quotas_of(bucket):
-        added, whose = amount, _title(kind, name)
-        held = _ask(whose, buckets, is_exact=False)
+        added, label = amount, _title(kind, name)
+        held = _ask(label, buckets, is_exact=False)
         if quota.problem(held.amount, added):
-            held = _ask(whose, buckets, is_exact=True)
+            held = _ask(label, buckets, is_exact=True)
             added -= _replaced(bucket, key)
             if problem := quota.problem(held.amount, added):
-                raise S3Error("QuotaExceeded", f"{whose} {problem}. {_advice(buckets())}")
+                raise S3Error("QuotaExceeded", f"{label} {problem}. {_advice(buckets())}")
         accepted.append((held, added))
     return accepted
 
@@ -147,9 +147,9 @@ def _quotas_of(
 
 
 def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> _Held:
-    """Return what is held, as of at most `FRESH_SECONDS` ago."""
+    """Return the usage, cached for at most `FRESH_SECONDS`."""
     known, now = _held.get(name), clock.monotonic()
-    if known is None or now - known.asked_at > FRESH_SECONDS or is_exact > known.is_exact:
+    if known is None or now - known.read_at > FRESH_SECONDS or is_exact > known.is_exact:
         if len(_held) >= KEPT_MAX:
             _held.clear()
         known = _Held(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)

@@ -54,7 +54,7 @@ _PATH_SAFE = "/!$&'()*+,;=:@-_.~"
 
 
 class Identity(NamedTuple):
-    """Who sent a request, as its signature proves.
+    """The authenticated caller of a request.
 
     Attributes:
         access_key_id: "" for an anonymous request.
@@ -85,12 +85,12 @@ ANONYMOUS = Identity(
 
 
 class Access(NamedTuple):
-    """What a request has done in a bucket: one line of that bucket's access log.
+    """One line of a bucket's access log.
 
     Attributes:
         name: Of the operation, from `log_names`.
         outcome: Status and error code; None for those of the request.
-        is_request: Whether the line stands for the HTTP request, not for one of its steps.
+        is_request: Whether the line describes the HTTP request, not one of its steps.
     """
 
     bucket: Bucket
@@ -110,11 +110,11 @@ class S3Request:
         headers: Values by lower-case name; each character is one byte as sent.
         caller: Anonymous until the signature was checked.
         is_behind: Whether the client has seen changes that this node has not applied yet.
-        lag_seconds: How far other nodes lag behind, when the client is told; else "".
-        error_code: Of the answer; "" for a success.
+        lag_seconds: How far other nodes lag behind, if the response reports it; else "".
+        error_code: Of the response; "" for a success.
         as_of: The past time at which the bucket is shown, if its name has one.
         served_from: The other region that has the object, if it has not arrived here.
-        source_headers: Name that region in the answer, or one that did not answer.
+        source_headers: Response headers that name that region, or an unreachable one.
         accesses: Further lines for access logs; only of buckets that have one.
         form_key: The key that a form names, for the access log.
         stored_bytes: The size of what a copy, form or completion has stored, for the access log.
@@ -123,7 +123,7 @@ class S3Request:
         outer: The form or archive upload in whose body this PutObject came.
         document: The body and what it says, if a policy needed it before the operation.
         upload: The multipart upload that the request names, if authorization needed it.
-        on_question: Of a made-up request: sees and may replace each question before it is decided.
+        on_question: Callback of a simulated request: may replace each query before it is decided.
     """
 
     method: str
@@ -188,7 +188,7 @@ class S3Request:
         return cls(request.method or "GET", path or "/", query, headers, environ, request_id)
 
     def as_put(self, bucket: Bucket, key: str, headers: Mapping[str, str]) -> "S3Request":
-        """Return the PutObject that a file in this request's body stands for."""
+        """Return the equivalent PutObject for a file in this request's body."""
         put = S3Request("PUT", "", "", headers, self.environ, self.request_id)
         put.caller, put.bucket, put.target = self.caller, bucket, routes.Target(bucket.name, key)
         put.outer = self
@@ -293,7 +293,7 @@ class S3Request:
 
     @cached_property
     def client(self) -> forwarded.Client:
-        """Who sent the request, as trusted proxies say."""
+        """The client's address, scheme and host, as trusted proxies report them."""
         return forwarded.client_of(self.environ, settings.RS3GW_TRUSTED_PROXIES)
 
     def url_of(self, key: str) -> str:

@@ -35,7 +35,7 @@ class Headers(ResponseHeaders):
 
 
 class Answer(HttpResponse):
-    """An answer of the S3 endpoint, without a default Content-Type."""
+    """A response of the S3 endpoint, without a default Content-Type."""
 
     headers: Headers
 
@@ -57,7 +57,7 @@ class Answer(HttpResponse):
         return self.headers._store.values()
 
 
-# Headers are added to an answer, or collected before there is one.
+# Headers are added to a response, or collected before there is one.
 Described = HttpResponseBase | dict[str, str]
 
 

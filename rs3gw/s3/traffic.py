@@ -41,7 +41,7 @@ _seconds = cache(request_counters.SECONDS.labels)
 
 
 def count(request: S3Request, operation: str, response: HttpResponseBase, seconds: float) -> None:
-    """Count an answered request in the metrics, and as usage if it got as far as its bucket."""
+    """Count a completed request in the metrics, and as usage if it got as far as its bucket."""
     _requests(operation, response.status_code).inc()
     _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
@@ -119,7 +119,7 @@ def _log_key(prefix: str) -> str:
 
 
 def deliver_logs() -> None:
-    """Store the waiting lines of each bucket as an object; try again later where that may help."""
+    """Store the queued lines of each bucket as an object; requeue them after a retryable error."""
     later: list[tuple[str, str]] = []
     with spool.alone(spool.ACCESS_LOGS) as is_alone:
         while is_alone and not later:
@@ -136,7 +136,7 @@ def deliver_logs() -> None:
 
 
 def _deliver(name: str, lines: list[str]) -> bool:
-    """Return whether the lines are done with."""
+    """Store one bucket's lines; return False if they must be retried."""
     source = selectors.find_bucket(name)
     if source is None or not (place := target_of(source)):
         return True

@@ -1,4 +1,4 @@
-"""Answer S3 requests: find the operation, check signature and permission, run it, log it."""
+"""Handle S3 requests: find the operation, check signature and permission, run it, log it."""
 
 import logging
 import re
@@ -51,7 +51,7 @@ WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCo
 
 
 def endpoint(request: HttpRequest) -> HttpResponseBase:
-    """Answer one S3 request; every failure becomes an S3 error."""
+    """Handle one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     s3_request = S3Request.of(request, ids.request_id)
@@ -141,7 +141,7 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         history_reads.authorize if PAST_MARK in request.target.bucket else authorization.check
     )
     authorize(request, operation)
-    # Only now, so that strangers cannot use up the labels. A form is authorized later.
+    # Only now, so anonymous clients cannot use up the labels. A form is authorized later.
     if ignored and operation != "PostObject":
         ignored_headers.count(ignored)
     if operation in WRITES:
@@ -243,7 +243,7 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
 def _log_when_sent(
     request: S3Request, operation: str, response: HttpResponseBase, started: float
 ) -> None:
-    """Log a request after its answer was sent, so that no client waits for it."""
+    """Log a request after its response was sent, so that no client waits for it."""
     is_change = request.method not in request_log.READS
     has_line = request_log.is_wanted(response.status_code, is_change=is_change)
     if not has_line and spans.exporter() is None:

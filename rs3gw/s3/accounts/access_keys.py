@@ -39,7 +39,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         owner: Id of the user.
         access_key_id: Random when None, like the secret.
         policy: Limits the key to a part of what its user may do; "" for no limit.
-        stored_policy: That of the key which this one replaces; it is accepted as it is.
+        stored_policy: The policy of the key being rotated; it is not validated again.
 
     Raises:
         AccessKeyError: The id or the secret cannot be used, or the id is in use.
@@ -69,9 +69,9 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
 def rotate_access_key(
     key: AccessKey, *, overlap_seconds: float, author: str = ""
 ) -> tuple[AccessKey, str]:
-    """Create a new key for the same user, and let the old one end after the overlap.
+    """Create a new key for the same user, and let the old one expire after the overlap.
 
-    An earlier end of the old key stays.
+    An earlier expiry of the old key is kept.
 
     Raises:
         AccessKeyError: The old key is disabled or has ended, or the overlap is too long.
@@ -172,7 +172,7 @@ def apply_access_key(name: str, value: registers.Value) -> None:
 
 
 def define_registers() -> None:
-    """Tell the registers how changes of users and access keys take effect here."""
+    """Register the callbacks that apply changes of users and access keys on this node."""
     registers.define(users.KEY_SCOPE, apply_access_key, keeps=users.revocation_stays)
     registers.define(users.USER_SCOPE, users.apply_user, keeps=users.revocation_stays)
 

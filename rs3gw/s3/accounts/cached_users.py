@@ -1,4 +1,4 @@
-"""Users and access keys as requests need them, cached until one of them changes."""
+"""Cache of users and access keys for requests, invalidated when one of them changes."""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -36,12 +36,12 @@ _FIND_EMAIL = (
 
 @dataclass(frozen=True, slots=True)
 class UserFacts:
-    """What requests need to know about a user.
+    """The fields of a user that requests need.
 
     Attributes:
         account_id: The account that the user acts for; its own id when it is an account.
         is_enabled: Whether the user and its account are enabled.
-        quota: What its buckets may hold, as `rs3gw.storage.core.quotas` reads it.
+        quota: The limit for all its buckets, as `rs3gw.storage.core.quotas` reads it.
     """
 
     user_id: str
@@ -57,13 +57,13 @@ class UserFacts:
 
 @dataclass(frozen=True, slots=True)
 class KeyFacts:
-    """What requests need to know about an access key.
+    """The fields of an access key that requests need.
 
     Attributes:
         sealed_secret: The secret, encrypted with the key of this node.
         is_enabled: Whether the key itself is enabled.
         is_user_enabled: Whether its user exists and is enabled, like its account.
-        rights: None for a key that may do all that its account may.
+        rights: None for a key with all permissions of its account.
     """
 
     access_key_id: str
@@ -77,7 +77,7 @@ class KeyFacts:
 
 
 parsed = lru_cache(maxsize=1024)(parse_user_policy)
-# Stands in for a policy or group that this node does not have, because that one may have a Deny.
+# Replaces a policy or group that is missing on this node, because it may contain a Deny.
 _DENY_ALL = replace(
     parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'),
     title="the stand-in for a policy or group that this node does not have",

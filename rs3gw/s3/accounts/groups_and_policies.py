@@ -105,7 +105,7 @@ def _set_listed(
     is_listed: bool,
     author: str,
 ) -> None:
-    """Change one name in a list, without losing what another request changes at the same time."""
+    """Add or remove one name in a list, without losing concurrent changes."""
     scope, field = GROUP_SCOPE, "groups" if model is S3Group else "attached_policies"
     if isinstance(holder, S3User):
         users.refuse_account(holder)

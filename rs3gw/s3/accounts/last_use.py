@@ -1,7 +1,7 @@
 """When each access key was last used, on any node of the region.
 
-It helps people to decide whether a key can be deleted, so it is exact to a few minutes only: a node
-stores a use when the last one that it knows is older than that, and tells the others by gossip.
+It only helps to decide whether a key can be deleted, so its resolution is a few minutes: a node
+stores a use when the last known one is older than that, and spreads it by gossip.
 """
 
 import logging
@@ -60,7 +60,7 @@ def for_gossip() -> dict[str, int]:
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
-    """Take over what another node says about the use of keys."""
+    """Merge the last-use times that another node reports."""
     if not isinstance(section, dict):
         logger.warning("%s sent unreadable data about the use of access keys", node_id)
         return

@@ -1,7 +1,7 @@
-"""Temporary credentials: issue, check and end them.
+"""Temporary credentials: issue, validate and revoke them.
 
 The session token holds the whole session, encrypted with the cluster secret, so every node accepts
-it at once. Only the early end of a session is replicated.
+it at once. Only the revocation of a session is replicated.
 """
 
 import base64
@@ -31,7 +31,7 @@ from rs3gw.s3.core.policies.model import Principal
 
 END_SCOPE = "session_end"
 KEY_ID = re.compile(r"ASIA[A-Z0-9]{16}")
-# No user id has a colon, so nobody at the provider can pass for a user.
+# No user id has a colon, so a web identity cannot impersonate a user.
 WEB_PREFIX = "oidc:"
 WEB_USER_ID = re.compile(rf"{WEB_PREFIX}[ -~]{{1,240}}")
 
@@ -69,7 +69,7 @@ class Session:
 def issue(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
     """Return a new session with its secret access key and its token.
 
-    It does not outlast the access key or the session that asks for it.
+    It expires no later than the access key or session that requests it.
     """
     key_id, now_ms = "ASIA" + ids.new_access_key_id()[-16:], clock.now_ms()
     source = cached_users.key(draft.source_key_id)
@@ -217,7 +217,7 @@ def _revocation_count(register: str) -> int:
 
 
 def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
-    """End one session, or all current sessions of a user, on every node."""
+    """Revoke one session, or all current sessions of a user, on every node."""
     if bool(access_key_id) == bool(user):
         raise users.UserError("Specify either the access key ID of a session or a user.")
     if access_key_id and not KEY_ID.fullmatch(access_key_id):

@@ -1,6 +1,6 @@
 """Create, change, delete and find accounts and their users; every node of the region has them.
 
-A user is one register: of two changes made on different nodes at the same time, the later counts.
+A user is one register: of two concurrent changes on different nodes, the later wins.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -67,7 +67,7 @@ def next_revision(revision: int) -> int:
 
 
 def first_names(names: Sequence[str]) -> str:
-    """Return the first of some names for an error message."""
+    """Return the first few names, for an error message."""
     return ", ".join(names[:NAMED_MAX]) + (" and more" if len(names) > NAMED_MAX else "")
 
 

@@ -1,4 +1,4 @@
-"""Who may use S3, and with which access keys: the list, the page of a user, and sessions."""
+"""Admin pages for S3 access: the list of users, a user's page, access keys and sessions."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

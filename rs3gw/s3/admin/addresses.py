@@ -1,6 +1,6 @@
-"""Writes and reads the addresses of the pages about buckets and objects.
+"""Builds and parses the URLs of the pages about buckets and objects.
 
-Bucket, key and version stand in the query. In a path, browsers would take `..` of a key for a
+Bucket, key and version go in the query. In a path, browsers would resolve `..` in a key as a
 directory; in a form's field, they would change its line ends.
 """
 

@@ -27,7 +27,7 @@ MOVED_AT_ONCE_MAX = 100
 
 
 def asked_selection(request: HttpRequest) -> Selection:
-    """Return the object that the address names, or the rows that were ticked in a folder."""
+    """Return the object that the URL names, or the rows that were selected in a folder."""
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
     # Percent-encoded, because browsers change line ends in form fields.
     keys = [unquote(code) for name in ("object", "folder") for code in request.POST.getlist(name)]
@@ -96,7 +96,7 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
 
 
 class RestoreForm(forms.Form):
-    """Which moment to go back to."""
+    """The point in time to restore."""
 
     what = forms.ChoiceField(
         label="Bring back",

@@ -1,4 +1,4 @@
-"""Forms for users, and for the policies that say what they may do."""
+"""Forms for users and their policies."""
 
 from collections.abc import Callable
 from functools import partial

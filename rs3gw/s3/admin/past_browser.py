@@ -1,4 +1,4 @@
-"""The browser of a bucket as it was at a time, and what protects its history."""
+"""The point-in-time browser of a bucket, with the settings that protect its history."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -95,7 +95,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
 
 
 def _state(then: Entry, now: Entry | None) -> tuple[str, str]:
-    """Return what has become of an object, and the tone of its badge."""
+    """Return how an object has changed since, and the tone of its badge."""
     if now is None or now.is_delete_marker or now.is_tombstone:
         return "Deleted", "bad"
     return ("Unchanged", "off") if restoring.is_same(then, now) else ("Changed", "warn")

@@ -67,12 +67,12 @@ def marks_of(bucket: Bucket, entry: Entry) -> tuple[Mark, ...]:
 
 
 def folders_to(prefix: str) -> list[str]:
-    """Return the prefixes that lead to a folder: "", "a/" and "a/b/" for "a/b/"."""
+    """Return a folder's prefix and its ancestors: "", "a/" and "a/b/" for "a/b/"."""
     return ["", *(prefix[: end + 1] for end, char in enumerate(prefix) if char == DELIMITER)]
 
 
 def crumbs_of(bucket: Bucket, prefix: str) -> list[Crumb]:
-    """Return the bucket and the folders that lead to a prefix."""
+    """Return the breadcrumbs of a prefix: the bucket, then each folder."""
     names = [bucket.name, *prefix.split(DELIMITER)[:-1]]
     return [
         Crumb(name, address("browse", bucket=bucket.name, prefix=folder))

@@ -109,7 +109,7 @@ def change(request: HttpRequest) -> HttpResponse:
         "has_preview": handler.has_preview,
         "form": form,
         "crumbs": crumbs_of(bucket, ""),
-        # The URL names a rule by its position, where another rule may stand by now.
+        # The URL names a rule by its position, which another rule may have taken by now.
         "seen": seen if form.index is None else request.POST.get("seen", seen),
         "templates": list(templates),
         "has_text": _offers_document(handler, type(form)),

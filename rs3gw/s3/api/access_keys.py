@@ -1,4 +1,4 @@
-"""Access keys by REST. The secret is in the answer to a create and nowhere else."""
+"""Access keys by REST. Only the response to a create contains the secret."""
 
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action

@@ -394,7 +394,7 @@ class PresignView(APIView):
         query = {_S3_PARAMETERS[name]: str(data[name]) for name in _S3_PARAMETERS if name in data}
         if method == "POST" and "upload_id" not in data:
             query["uploads"] = ""
-        wish = LinkRequest(
+        link_request = LinkRequest(
             key=data["key"],
             method=method,
             expires_seconds=data["expires_seconds"],
@@ -404,4 +404,4 @@ class PresignView(APIView):
         here = request.build_absolute_uri("/")[:-1]
         public = settings.RS3GW_PUBLIC_URL.rstrip("/")
         endpoint = here if data["is_for_this_address"] else public or here
-        return make_link(selectors.get_bucket(name), wish, endpoint=endpoint)
+        return make_link(selectors.get_bucket(name), link_request, endpoint=endpoint)

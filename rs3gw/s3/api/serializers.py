@@ -1,4 +1,4 @@
-"""Requests and answers of the API of objects, and what the other S3 views share."""
+"""Serializers of the object API, and helpers that the other S3 views share."""
 
 from typing import Any
 

@@ -47,7 +47,7 @@ class ChunkSigner:
 
 
 class _Source:
-    """Received bytes that were not used yet.
+    """A buffer of received bytes that were not consumed yet.
 
     Used bytes stay in place until more are read, so that tiny chunks cause no copies.
     """

@@ -142,7 +142,7 @@ def from_json(values: Iterable[Mapping[str, Any]]) -> tuple[CorsRule, ...]:
 def match(
     rules: Iterable[CorsRule], *, origin: str, method: str, request_headers: Sequence[str] = ()
 ) -> dict[str, str] | None:
-    """Return the answer's headers by the first matching rule; None when no rule matches.
+    """Return the response headers of the first matching rule; None when no rule matches.
 
     Every one of `request_headers` must be allowed.
     """

@@ -90,11 +90,11 @@ FORBIDDEN = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")
 
 
 class S3Error(Rs3gwError):
-    """A failure that is answered as an S3 error.
+    """An error that is sent to the client as an S3 error response.
 
     Attributes:
-        headers: Extra headers of the answer, such as `x-amz-delete-marker`.
-        details: Extra elements of the answer, such as `Region`.
+        headers: Extra headers of the response, such as `x-amz-delete-marker`.
+        details: Extra elements of the response, such as `Region`.
         status: HTTP status when it differs from the usual one of the code; else 0.
     """
 

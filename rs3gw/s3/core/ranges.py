@@ -1,4 +1,4 @@
-"""The Range header (RFC 9110, section 14), as S3 answers it: one range of bytes, or all of them."""
+"""The Range header (RFC 9110, section 14), as S3 serves it: one range of bytes, or all of them."""
 
 import re
 

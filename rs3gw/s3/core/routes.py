@@ -1,4 +1,4 @@
-"""Which operation a request asks for; what is not implemented is refused."""
+"""Routes a request to its S3 operation, and refuses unimplemented ones."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,7 +7,7 @@ from urllib.parse import unquote_to_bytes
 from replication.core.setting_table import S3_APIS
 from rs3gw.s3.core.errors import S3Error
 
-# Query parameters that select an operation. Most combinations are answered with 501.
+# Query parameters that select an operation. Most combinations return 501.
 SUB_RESOURCES = frozenset(
     {
         "abac", "acl", "analytics", "annotation", "attributes", "delete", "intelligent-tiering",
@@ -150,7 +150,7 @@ def operation_of(
 
     Args:
         is_copy: Whether the request names a source.
-        is_signed: Whether a program with a key asks, not a browser that follows a link.
+        is_signed: Whether the client is a program with a key, not a browser that follows a link.
 
     Raises:
         S3Error: NotImplemented or MethodNotAllowed; InvalidArgument for a version id that the

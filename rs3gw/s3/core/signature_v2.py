@@ -42,7 +42,7 @@ _BUCKET_PATH = re.compile(r"/[^/]+/?")
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """What a URL claims: its access key, signature (Base64 of an HMAC-SHA1) and expiry."""
+    """A URL's unverified access key, signature (Base64 of an HMAC-SHA1) and expiry."""
 
     access_key_id: str
     signature: str

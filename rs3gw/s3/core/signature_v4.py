@@ -1,4 +1,4 @@
-"""Signature version 4: the text that is signed, and whether a signature fits it.
+"""Signature version 4: parsing, the canonical request, and signing.
 
 Paths are taken as they were sent: S3, unlike other services, does not normalise them.
 """
@@ -40,7 +40,7 @@ _HEADER = re.compile(
 
 
 class Claim(NamedTuple):
-    """What a request claims: who signed it, how and when.
+    """The unverified signature of a request: its access key, scope, headers and time.
 
     Attributes:
         scope: `date/region/service/aws4_request`.
@@ -176,7 +176,7 @@ def check_headers(claim: Claim, headers: Mapping[str, str]) -> None:
         )
 
 
-# A small cache, because strangers can send long lists.
+# A small cache, because anonymous clients can send long lists.
 @lru_cache(maxsize=64)
 def _header_sets(signed: tuple[str, ...]) -> tuple[frozenset[str], frozenset[str]]:
     """Return which `x-amz-` headers a request may have, and which headers it must have."""
@@ -209,7 +209,7 @@ def malformed(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
             problem.
     """
     details = {"Region": region} if region else {}
-    # Answers to HEAD have no body, so clients need the header.
+    # Responses to HEAD have no body, so clients need the header.
     headers = {REGION_HEADER: region} if region else {}
     if is_presigned:
         code = "AuthorizationQueryParametersError"

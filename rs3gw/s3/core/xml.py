@@ -1,7 +1,7 @@
-"""XML of S3 requests and answers.
+"""XML of S3 requests and responses.
 
 Requests are read by a parser that refuses document types, so there are no entities to expand, and
-that is only given bodies of a bounded size. Answers are written as text: a page of a thousand
+that is only given bodies of a bounded size. Responses are written as text: a page of a thousand
 keys by f-strings costs a fifth of what a tree does.
 """
 

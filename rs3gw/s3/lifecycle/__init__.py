@@ -1,1 +1,1 @@
-"""Lifecycle rules: their S3 documents, what they delete, and the task that deletes it."""
+"""Lifecycle rules: their S3 documents, expiry decisions, and the task that applies them."""

@@ -1,4 +1,4 @@
-"""What lifecycle rules would delete, move and abort if they ran now."""
+"""A dry run of lifecycle rules: counts the deletes, transitions and aborts that are due."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
@@ -56,7 +56,7 @@ def preview(bucket: Bucket, rules: Sequence[LifecycleRule]) -> Preview:
 
 
 class _DryRun:
-    """Makes the decisions of `run.Walk` and of the job that moves objects, and counts them."""
+    """Counts the decisions that `run.Walk` and the transition job would make."""
 
     def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
         self._bucket, self._rules, self._saved_rules = bucket, rules, rules_of(bucket)

@@ -1,6 +1,6 @@
-"""Carry out lifecycle rules: delete expired versions and abort old multipart uploads.
+"""Apply lifecycle rules: delete expired versions and abort old multipart uploads.
 
-A run does a limited amount of work and stores where it stopped; the next run continues there.
+A run does a limited amount of work and stores a checkpoint; the next run continues there.
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
 An operator can also run the rules of one bucket at once, on any node.
@@ -91,7 +91,7 @@ def run() -> None:
 
 
 def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
-    """Delete and abort what a bucket's saved rules ask for, beginning after a key.
+    """Apply a bucket's saved rules now, beginning after a key.
 
     Raises:
         NodeUnconfirmed, WriteRefused: This node cannot delete now.
@@ -262,7 +262,7 @@ class Walk:
                     now=self._now,
                     day_seconds=self._day_seconds,
                 ):
-                    # It may have been completed or aborted meanwhile.
+                    # It may have been completed or aborted concurrently.
                     with contextlib.suppress(NoSuchUpload):
                         multipart_uploads.abort_upload(upload=upload)
                         self._result.aborted_uploads += 1

@@ -1,4 +1,4 @@
-"""Groups the versions of each key for lifecycle rules, and adds the rules' effects to answers."""
+"""Groups the versions of each key for lifecycle rules, and adds their effects to responses."""
 
 import json
 import os
@@ -195,7 +195,7 @@ def may_move(entry: Entry, tier: StorageClass) -> bool:
 
 
 def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> None:
-    """Add `x-amz-expiration` to an answer about an object that will expire."""
+    """Add `x-amz-expiration` to a response about an object that will expire."""
     rules = rules_of(bucket)
     if not rules or not entry.is_latest or entry.is_delete_marker:
         return

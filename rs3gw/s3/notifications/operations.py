@@ -42,7 +42,7 @@ def put_notification(request: S3Request) -> HttpResponse:
         return Answer()
     allowed = targets.of_account(bucket.owner)
     for rule in rules:
-        # A missing target gets the same answer, so an account learns nothing about other targets.
+        # A missing target gets the same error, so an account learns nothing about other targets.
         if rule.target not in allowed:
             raise _refused(rule, f"Ask an administrator to let {bucket.owner} use this target.")
     if request.headers.get("x-amz-skip-destination-validation", "").lower() != "true":

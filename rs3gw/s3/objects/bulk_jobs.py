@@ -1,4 +1,4 @@
-"""What the jobs on many objects of a bucket share."""
+"""Shared code of the bulk jobs on a bucket's objects."""
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
@@ -72,7 +72,7 @@ def delete_all(
 
 
 def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
-    """Count a version as done or left. A temporary error is raised, for the next turn."""
+    """Count a version as done or failed. A retryable error is raised, for the next turn."""
     if error is None:
         job.done_objects += 1
         job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes

@@ -87,13 +87,13 @@ def _log_source(
     version_id: str | None,
     size_bytes: int | None = None,
 ) -> None:
-    """Give the source its one line, which gets the outcome of the copy, a refusal too."""
+    """Add the source's access log entry; it gets the copy's outcome, also a refusal."""
     name = log_names.SOURCE_NAMES[request.operation]
     request.accesses = [Access(bucket, name, key, version_id, size_bytes)]
 
 
 def describe_source(response: HttpResponse, bucket: Bucket, source: Entry) -> None:
-    """Name the version that was copied."""
+    """Add the header with the id of the copied version."""
     if bucket.versioning:
         response["x-amz-copy-source-version-id"] = source.version_id
 

@@ -60,7 +60,7 @@ def _check(
 
 
 def delete_object(request: S3Request) -> HttpResponse:
-    """Answer 204 whether or not there was an object."""
+    """Return 204 whether or not there was an object."""
     bucket, key, version_id = request.bucket, request.target.key, request.version_id
     conditions = DeleteConditions(*map(request.headers.get, DELETE_CONDITIONS))
     is_conditional = conditions != UNCONDITIONAL

@@ -109,7 +109,7 @@ def unauthenticated_slot() -> Iterator[None]:
     """Limit how many forms are read at once.
 
     Other requests are authenticated before their body is read. The signature of a form is inside
-    its body, so strangers could occupy all threads by sending forms slowly.
+    its body, so anonymous clients could occupy all threads by sending forms slowly.
     """
     if not _slots().acquire(blocking=False):
         raise S3Error("SlowDown", "Too many forms are being read. Please reduce your request rate.")
@@ -120,7 +120,7 @@ def unauthenticated_slot() -> Iterator[None]:
 
 
 def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
-    """Return the PutObject that a form stands for: its fields become headers."""
+    """Return the PutObject that is equivalent to a form: its fields become headers."""
     headers = {
         name: value.encode("utf-8", "replace").decode("latin-1")
         for name, value in fields.items()

@@ -1,4 +1,4 @@
-"""Headers of objects: read from the request that stores them, and written on answers."""
+"""Headers of objects: read from the request that stores them, and written on responses."""
 
 from collections.abc import Mapping
 from email.header import decode_header, make_header
@@ -194,12 +194,12 @@ def apply_overrides(response: Described, request: S3Request) -> None:
 
 
 def describe_version(response: Described, bucket: Bucket, version_id: str) -> None:
-    """Name the version that a write has created; there is none where versioning is suspended."""
+    """Add the id of the version that a write created; none while versioning is suspended."""
     if bucket.versioning and version_id != NULL_VERSION:
         response["x-amz-version-id"] = version_id
 
 
 def describe_found_version(response: Described, bucket: Bucket, version_id: str) -> None:
-    """Name the version that a request found, where the bucket has or had versions."""
+    """Add the id of the version that a request found, if the bucket has or had versions."""
     if bucket.versioning or version_id != NULL_VERSION:
         response["x-amz-version-id"] = version_id

@@ -1,4 +1,4 @@
-"""Answers S3 requests to `photos--at-20261222-1000`: the bucket `photos` as it was then.
+"""Serves S3 requests to `photos--at-20261222-1000`: the bucket `photos` as it was then.
 
 They need the permissions for versions of the real bucket.
 """
@@ -27,7 +27,7 @@ _BUCKET_OPERATIONS = {
 
 
 def resolve(name: str) -> tuple[Bucket, datetime] | None:
-    """Return the bucket and the time that a name stands for; None for an ordinary name."""
+    """Return the bucket and the time that a name encodes; None for an ordinary name."""
     # An earlier release may have created a bucket with such a name.
     if selectors.find_bucket(name) is not None:
         return None

@@ -146,7 +146,7 @@ def _without_checksums(request: S3Request) -> S3Request:
 
 
 def complete(request: S3Request) -> HttpResponse:
-    """Complete an upload; a repeated request gets the same answer again."""
+    """Complete an upload; a repeated request gets the same response."""
     document = read_document(_without_checksums(request), bytes_max=COMPLETE_BYTES_MAX)
     named = xml.parse_complete(document)
     try:

@@ -41,23 +41,23 @@ class Link:
     access_key_id: str
 
 
-def make_link(bucket: Bucket, wish: LinkRequest, *, endpoint: str) -> Link:
+def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
     """Sign a link to one object, for use at the endpoint `http://host:port`."""
-    key = _signing_key(bucket, wish.access_key_id)
+    key = _signing_key(bucket, spec.access_key_id)
     now = clock.utcnow()
     url = presigned_url(
         signer=Signer(key.access_key_id, secret_of(key), settings.RS3GW_REGION, endpoint),
-        method=wish.method,
-        path=f"/{bucket.name}/{wish.key}",
+        method=spec.method,
+        path=f"/{bucket.name}/{spec.key}",
         amz_date=now.strftime("%Y%m%dT%H%M%SZ"),
-        expires_seconds=wish.expires_seconds,
-        query=wish.query,
+        expires_seconds=spec.expires_seconds,
+        query=spec.query,
     )
-    expires_at = now + timedelta(seconds=wish.expires_seconds)
+    expires_at = now + timedelta(seconds=spec.expires_seconds)
     # An upload has many links for parts; only the one that starts it is logged.
-    if "uploadId" not in wish.query:
-        allowed = {"method": wish.method, "expires_at": expires_at.isoformat(timespec="seconds")}
-        audit_trail.note("link", f"{bucket.name}/{wish.key}", None, allowed)
+    if "uploadId" not in spec.query:
+        allowed = {"method": spec.method, "expires_at": expires_at.isoformat(timespec="seconds")}
+        audit_trail.note("link", f"{bucket.name}/{spec.key}", None, allowed)
     return Link(url, expires_at, key.access_key_id)
 
 

@@ -115,7 +115,7 @@ def _not_modified(request: S3Request, entry: Entry) -> HttpResponseBase:
 def _with_bytes(
     request: S3Request, entry: Entry, span: tuple[int, int], key: bytes | None
 ) -> HttpResponseBase:
-    """Return an answer with a range of an object; the kernel sends a range of one local file."""
+    """Return a response with a range of an object; the kernel sends a range of one local file."""
     if region := request.served_from:
         return StreamingHttpResponse(
             remote_reads.open_body(region, request.bucket, entry, span, key)

@@ -1,4 +1,4 @@
-"""Jobs that bring back deleted objects, or a bucket as it was at some moment."""
+"""Jobs that restore deleted objects, or a bucket to a point in time."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -22,7 +22,7 @@ from rs3gw.s3.request import S3Request
 
 @dataclass(frozen=True, slots=True)
 class Consent:
-    """The regions that could not be asked, and the rules that claim their destination bucket."""
+    """The unreachable regions, and the rules that claim their destination bucket."""
 
     unasked: list[str]
     claiming: list[Rule]
@@ -40,7 +40,7 @@ def destinations_of(request: S3Request) -> Destinations:
     regions = services.usable_regions(owner)
     if owner == ROOT:
         return Destinations(regions=regions)
-    # An unknown region gets the same answer, so an account learns nothing about other regions.
+    # An unknown region gets the same error, so an account learns nothing about other regions.
     return Destinations(
         regions=regions,
         refusal=f"Ask an administrator to grant the account {owner} the destination's region. "

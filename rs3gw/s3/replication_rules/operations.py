@@ -137,7 +137,7 @@ def _check_rules(plan: Plan, regions: Mapping[str, ReplicationRegion]) -> None:
 
 
 def _check_versioning(plan: Plan) -> list[str]:
-    """Refuse destinations without versioning; return the regions that did not answer."""
+    """Refuse destinations without versioning; return the unreachable regions."""
     unversioned, unreachable = without_versions([rule for rule in plan.saves if rule.is_enabled])
     if unversioned:
         names = ", ".join(unversioned)

@@ -1,4 +1,4 @@
-"""Answers STS requests: authenticates the caller, and issues a session."""
+"""Handles STS requests: authenticates the caller, and issues a session."""
 
 import hashlib
 from collections.abc import Mapping
@@ -45,7 +45,7 @@ def is_sts(request: S3Request) -> bool:
 
 
 def answer(request: S3Request) -> tuple[str, Answer]:
-    """Return the name of a request's action, and its answer."""
+    """Return the name of a request's action, and its response."""
     if request.method == "OPTIONS":
         return "Preflight", Answer(headers=_PREFLIGHT)
     action = request.operation = "Unknown"

@@ -93,7 +93,7 @@ def record(session: Session) -> None:
 
 
 def list_sessions(find: str = "") -> SessionList:
-    """Ask all nodes for their sessions; `find` is a part of a user, or an access key id."""
+    """Collect the sessions of all nodes; `find` is a part of a user, or an access key id."""
     find = find.replace("\0", "").strip()[:255]
     peers = cluster.registered_peers()
     answers = call_many(peers, SESSIONS, SessionQuery(find=find)).answers

@@ -40,7 +40,7 @@ _FAILURES = (OSError, HTTPError, PeerError, ValueError, KeyError, TypeError)
 
 
 class _Provider:
-    """The provider's description and keys, as this process last read them."""
+    """This process's cache of the provider's discovery document and keys."""
 
     def __init__(self, url: str) -> None:
         self.url = url.removesuffix(DISCOVERY).rstrip("/")
@@ -111,13 +111,13 @@ class _Provider:
             trusting() as session,
             session.get(
                 url, headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False, stream=True
-            ) as answer,
+            ) as response,
         ):
-            if bearer and 400 <= answer.status_code < 500:
+            if bearer and 400 <= response.status_code < 500:
                 raise _invalid("the provider refuses WebIdentityAccessToken")
-            if answer.status_code != 200:
-                raise ValueError(f"{url} answers with status {answer.status_code}")
-            while piece := answer.raw.read1(2**16, decode_content=True):
+            if response.status_code != 200:
+                raise ValueError(f"{url} answers with status {response.status_code}")
+            while piece := response.raw.read1(2**16, decode_content=True):
                 body += piece
                 if len(body) > DOCUMENT_BYTES_MAX or clock.monotonic() > deadline:
                     raise ValueError(f"the answer of {url} is too long or too slow")

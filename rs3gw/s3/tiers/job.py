@@ -223,7 +223,7 @@ class _Run:
     def _has_replacement(self, old: Copy, uid: str) -> bool:
         """If a moved version has the same bytes, check and repair its copy before `old` goes.
 
-        Reads use any copy of a body, so `old` may be the last good one without anybody noticing.
+        Reads use any copy of a body, so `old` may be the last good one unnoticed.
         """
         dot = moved_bodies.moved_version(old.sha256)
         if dot is None:
@@ -254,7 +254,7 @@ class _Run:
     def _unused(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
         """Return the copies that no node needs now, and none needed a grace period ago.
 
-        That covers requests under way, such as a download of an object that is deleted meanwhile.
+        That covers requests in flight, such as a download of a concurrently deleted object.
         """
         names = [str(copy) for copy, use in members.uses(tier, page).items() if use != Use.NEEDED]
         if names:

@@ -1,4 +1,4 @@
-"""Asks the nodes of the region about a storage class, and answers them."""
+"""Collects every node's report on a storage class, and serves this node's report."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ STORAGE_CLASS = Endpoint("POST", "/_cluster/storage-class", request=JSON_OBJECT,
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """The answers of all nodes, this one included; `old` nodes do not know storage classes."""
+    """The reports of all nodes, this one included; `old` nodes do not know storage classes."""
 
     by_node: Mapping[str, Mapping[str, Any]]
     unreachable: list[str]
@@ -40,7 +40,7 @@ class Answers:
 
 
 def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
-    """Ask all nodes; `more` is `copies` with names to judge, or `is_leaving` before a removal."""
+    """Query all nodes; `more` is `copies` with names to judge, or `is_leaving` before a removal."""
     question = {"uid": uid, **more}
     peers = cluster.registered_peers()
     replies = call_many(peers, STORAGE_CLASS, question, timeout_seconds=seconds)
@@ -82,7 +82,7 @@ def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
         by_copy[copy] = _use(tier, copy) if is_seen else Use.NEEDED
-    # A loss of power must not bring back an object whose copy was deleted meanwhile.
+    # A loss of power must not bring back an object whose copy has since been deleted.
     database.wait_for_sync()
     return by_copy
 

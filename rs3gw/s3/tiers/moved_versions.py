@@ -64,13 +64,13 @@ def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
 
 
 def give_up(copy: Copy) -> None:
-    """If the move that made a copy was never finished, use its number up, so that it never is."""
+    """If the move that made a copy was never finished, consume its number, so that it never is."""
     if entry := version(copy.actor, copy.seq):
         write(entry, Mark(copy.move))
 
 
 def write(entry: Entry, mark: Mark) -> bool:
-    """Record a move for all nodes, unless the version or the class has changed meanwhile."""
+    """Record a move for all nodes, unless the version or the class has changed since."""
     write_modes.require_open()
     bucket = Bucket.objects.get(pk=entry.bucket_id)
     shard = clock_shards.shard_of(bucket.name, entry.key)

@@ -28,7 +28,7 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
     """Yield a checked range; nothing if there is no copy. If one fails, the next one goes on.
 
     Raises:
-        EndpointFailed: An endpoint that may have the body does not answer.
+        EndpointFailed: An endpoint that may have the body is unreachable.
         BodyLost: All copies are missing or damaged.
     """
     dot = moved_bodies.moved_version(sha256) or (0, 0)
@@ -58,7 +58,7 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
 
 
 def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
-    """Yield the known copy, then all others: this node may not have heard of the last move."""
+    """Yield the known copy, then all others: this node may not have received the last move."""
     yield from known
     yield from (copy for copy in store.page(sha256=sha256)[0] if copy not in known)
 

@@ -33,7 +33,7 @@ DEFAULT_CLASS = "STANDARD"
 
 
 class Store:
-    """Every method raises `EndpointFailed` when the endpoint does not answer, or refuses."""
+    """Every method raises `EndpointFailed` when the endpoint is unreachable or refuses."""
 
     def __init__(self, tier: StorageClass) -> None:
         self.tier = tier
@@ -83,10 +83,10 @@ class Store:
     def _check_no_archive_tiers(self) -> None:
         # Other servers do not know this request, and it needs a permission of its own.
         with self._request(), suppress(ClientError):
-            answer = self._client.list_bucket_intelligent_tiering_configurations(
+            response = self._client.list_bucket_intelligent_tiering_configurations(
                 Bucket=self.tier.bucket
             )
-            configurations = answer.get("IntelligentTieringConfigurationList", [])
+            configurations = response.get("IntelligentTieringConfigurationList", [])
             if names := endpoint_classes.archiving_rules(configurations, self.tier.folder):
                 raise EndpointFailed(
                     f"its Intelligent-Tiering configuration {names[0]} archives objects, which "
@@ -137,12 +137,12 @@ class Store:
     def _head(self, copy: Copy) -> tuple[int, str]:
         with self._request():
             try:
-                answer = self._client.head_object(**self._object(copy))
+                response = self._client.head_object(**self._object(copy))
             except ClientError as error:
                 if not is_absent(error):
                     raise
                 return 0, ""
-        return answer["ContentLength"], answer.get("ETag", "").strip('"').lower()
+        return response["ContentLength"], response.get("ETag", "").strip('"').lower()
 
     def has(self, copy: Copy, size_bytes: int) -> bool:
         """Return whether a copy is there with the right size."""
@@ -173,7 +173,7 @@ class Store:
         first, last = blocks.span(size_bytes, start, length)
         with self._request():
             try:
-                answer = self._client.get_object(
+                response = self._client.get_object(
                     **self._object(copy), Range=f"bytes={first}-{last}"
                 )
             except ClientError as error:
@@ -186,7 +186,7 @@ class Store:
                         f"rule that archives objects in {self.tier.bucket}."
                     ) from None
                 raise
-            with closing(answer["Body"]) as body:
+            with closing(response["Body"]) as body:
                 try:
                     yield from blocks.decode(
                         body.iter_chunks(READ_BYTES), copy.sha256, start, length
@@ -201,16 +201,16 @@ class Store:
         folder = self.tier.folder
         more = {"StartAfter": after} if after else {}
         with self._request():
-            answer = self._client.list_objects_v2(
+            response = self._client.list_objects_v2(
                 Bucket=self.tier.bucket, Prefix=f"{folder}{sha256}/" if sha256 else folder, **more
             )
-        items = answer.get("Contents", [])
+        items = response.get("Contents", [])
         sizes = {
             copy: item["Size"]
             for item in items
             if (copy := copies.parse(item["Key"].removeprefix(folder)))
         }
-        return sizes, items[-1]["Key"] if items and answer.get("IsTruncated") else ""
+        return sizes, items[-1]["Key"] if items and response.get("IsTruncated") else ""
 
     def delete(self, copy: Copy) -> None:
         with self._request():

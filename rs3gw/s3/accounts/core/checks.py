@@ -1,4 +1,4 @@
-"""What ids, names, e-mail addresses, secrets and inline policies of users may look like."""
+"""Validates the ids, names, e-mail addresses, secrets and inline policies of users."""
 
 import re
 

@@ -1,1 +1,1 @@
-"""Who may do what: policies and access control lists."""
+"""Authorization: policies and access control lists."""

@@ -1,4 +1,4 @@
-"""Access control lists: who is granted what on a bucket or an object.
+"""Access control lists: the grants on a bucket or an object.
 
 `acl_documents` reads the lists that clients send.
 """

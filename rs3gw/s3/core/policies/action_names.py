@@ -146,7 +146,7 @@ def find(name: str) -> Action | None:
 
 @lru_cache(maxsize=2048)
 def matching(pattern: str) -> tuple[Action, ...]:
-    """Return the actions that a name or a pattern with wildcards stands for."""
+    """Return the actions that a name or a pattern with wildcards matches."""
     compiled = compile_pattern(pattern.lower(), variables=False)
     if compiled.is_fixed:
         return (action,) if (action := find(pattern)) else ()

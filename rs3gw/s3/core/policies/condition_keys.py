@@ -96,7 +96,7 @@ def _text(headers: Mapping[str, str], name: str) -> str | None:
 
 
 def _tag(tags: Iterable[tuple[str, str]], name: str) -> Values:
-    """Names of keys ignore case and those of tags do not, so several tags may answer."""
+    """Names of keys ignore case and those of tags do not, so several tags may match."""
     return tuple(value for key, value in tags if key.lower() == name)
 
 
@@ -516,7 +516,7 @@ def is_of_content(name: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RequestContext:
-    """The condition keys of a request. A value is worked out only when a condition asks for it."""
+    """The condition keys of a request. A value is computed only when a condition needs it."""
 
     facts: RequestFacts
 

@@ -81,13 +81,13 @@ class Rights:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """An action of a principal, and everything that decides about it.
+    """An action of a principal, with all inputs of the authorization decision.
 
     Attributes:
         action: Such as "s3:GetObject".
         resource: The ARN.
         bucket_owner: "" only for listing and creating buckets.
-        user_policies: Ignored when the account itself asks.
+        user_policies: Ignored when the caller is the account itself.
         limits: See `Rights`; they bind an account too.
         object_owner: Or the account that started a multipart upload; "" for none.
         public_access_block: The stricter of the bucket's and its account's.
@@ -124,8 +124,8 @@ class Question:
             return True
         return self.object_owner in ("", self.bucket_owner)
 
-    def ask(self, *, by_name: bool = False) -> Ask:
-        """Return the part of the question that one policy answers."""
+    def policy_query(self, *, by_name: bool = False) -> Ask:
+        """Return the part of this query that a single policy evaluates."""
         return Ask(
             self.principal, self.action, self.resource, self.context, by_name, self.bucket_owner
         )
@@ -136,7 +136,7 @@ def decide(question: Question) -> bool:
 
 
 def reason_for(question: Question) -> Reason:
-    """Return what decides a question; it is allowed if that is in `ALLOWING`."""
+    """Return the reason that decides a query; it is allowed if that is in `ALLOWING`."""
     principal, action = question.principal, question.action
     if question.limits and any(_by_all(limit, question) != "allow" for limit in question.limits):
         return "key_policy"
@@ -199,8 +199,8 @@ def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
 
 
 def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
-    ask = question.ask()
-    decisions = {policy.decide(ask) for policy in policies}
+    policy_query = question.policy_query()
+    decisions = {policy.decide(policy_query) for policy in policies}
     if "deny" in decisions:
         return "deny"
     return "allow" if "allow" in decisions else "none"
@@ -209,7 +209,7 @@ def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
 def _by_bucket(question: Question) -> Decision:
     if question.bucket_policy is None:
         return "none"
-    return question.bucket_policy.decide(question.ask(by_name=question.is_inside))
+    return question.bucket_policy.decide(question.policy_query(by_name=question.is_inside))
 
 
 def _is_restricted(question: Question) -> bool:

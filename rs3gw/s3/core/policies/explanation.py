@@ -1,4 +1,4 @@
-"""Says why `decision` allows or denies a request, and which statements play a part."""
+"""Explains why `decision` allows or denies a request, and cites the statements involved."""
 
 import json
 from collections.abc import Iterable, Iterator
@@ -109,22 +109,22 @@ def _cited(question: Question, reason: Reason) -> Iterator[CitedStatement]:
     """Yield the statements that match or nearly match, from the policies that the reason names."""
     if reason == "key_policy":
         for limit in question.limits:
-            yield from _of_policies(limit, question.ask())
+            yield from _of_policies(limit, question.policy_query())
         return
     if reason in ("owner", "implied", "empty_acl", "public_access_block"):
         return
     if question.principal.is_user:
-        yield from _of_policies(question.user_policies, question.ask())
+        yield from _of_policies(question.user_policies, question.policy_query())
     if question.bucket_policy is not None and reason != "object_ownership":
         policy = replace(question.bucket_policy, title="the bucket policy")
-        yield from _of_policies([policy], question.ask(by_name=question.is_inside))
+        yield from _of_policies([policy], question.policy_query(by_name=question.is_inside))
 
 
-def _of_policies(policies: Iterable[Policy], ask: Ask) -> Iterator[CitedStatement]:
+def _of_policies(policies: Iterable[Policy], query: Ask) -> Iterator[CitedStatement]:
     for policy in sorted(policies, key=lambda one: one.title):
         for number, statement in enumerate(policy.statements, 1):
-            mismatches = () if statement.applies(ask) else tuple(_mismatches(statement, ask))
-            if len(mismatches) > 1 and not statement.matches_action(ask.action):
+            mismatches = () if statement.applies(query) else tuple(_mismatches(statement, query))
+            if len(mismatches) > 1 and not statement.matches_action(query.action):
                 continue
             yield CitedStatement(
                 policy=policy.title,
@@ -136,18 +136,18 @@ def _of_policies(policies: Iterable[Policy], ask: Ask) -> Iterator[CitedStatemen
             )
 
 
-def _mismatches(statement: Statement, ask: Ask) -> Iterator[str]:
-    if not statement.matches_action(ask.action):
-        yield f"Its actions do not include {ask.action}."
-    if not statement.matches_principal(ask):
-        if statement.matches_principal(replace(ask, by_name=False)):
+def _mismatches(statement: Statement, query: Ask) -> Iterator[str]:
+    if not statement.matches_action(query.action):
+        yield f"Its actions do not include {query.action}."
+    if not statement.matches_principal(query):
+        if statement.matches_principal(replace(query, by_name=False)):
             yield "It names the user's own account, which leaves it to the user's policies."
         else:
-            yield f"Its principals do not include {ask.principal.arn or 'anonymous requests'}."
-    if not statement.matches_resource(ask):
-        yield f"Its resources do not include {ask.resource}."
+            yield f"Its principals do not include {query.principal.arn or 'anonymous requests'}."
+    if not statement.matches_resource(query):
+        yield f"Its resources do not include {query.resource}."
     for operator, key, condition in statement.written_conditions():
-        values = ask.values(condition.key)
-        if not condition.holds(values, ask.lookup):
+        values = query.values(condition.key)
+        if not condition.holds(values, query.lookup):
             found = ", ".join(f'"{value}"' for value in values) or "absent"
             yield f"The condition {operator} does not hold: {key} is {found}."

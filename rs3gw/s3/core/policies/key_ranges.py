@@ -1,4 +1,4 @@
-"""What a caller's own policies say about all keys with a prefix, such as those a rule may write."""
+"""Evaluates a caller's own policies for all keys with a prefix, such as those a rule writes."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -25,10 +25,12 @@ class KeyRange:
 
 def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is allowed for every key, and none is denied for any."""
-    asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    queries = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
     required = [rights.policies, *rights.limits] if rights.principal.is_user else rights.limits
     is_allowed = all(
-        any(one.allows and _covers(one, ask) for one in _statements(policies) for ask in asks)
+        any(
+            one.allows and _covers(one, query) for one in _statements(policies) for query in queries
+        )
         for policies in required
     )
     return is_allowed and not denies_any(rights, actions, keys, context)
@@ -36,10 +38,10 @@ def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: 
 
 def denies_any(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is denied explicitly for some key."""
-    asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    queries = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
     own = rights.policies if rights.principal.is_user else ()
     statements = _statements(chain(own, *rights.limits))
-    return any(not one.allows and _touches(one, ask) for one in statements for ask in asks)
+    return any(not one.allows and _touches(one, query) for one in statements for query in queries)
 
 
 def with_denials_of(rights: Rights, bucket_policy: Policy | None) -> Rights:
@@ -56,30 +58,34 @@ def _statements(policies: Iterable[Policy]) -> Iterable[Statement]:
     return chain.from_iterable(policy.statements for policy in policies)
 
 
-def _covers(statement: Statement, ask: Ask) -> bool:
-    """Return whether a statement applies to every resource that starts with the one asked for."""
+def _covers(statement: Statement, query: Ask) -> bool:
+    """Return whether a statement applies to every resource that starts with the queried one."""
     is_named = (
-        not _names_some(statement, ask) if statement.not_resources else _names_all(statement, ask)
+        not _names_some(statement, query)
+        if statement.not_resources
+        else _names_all(statement, query)
     )
-    return is_named and _applies_otherwise(statement, ask)
+    return is_named and _applies_otherwise(statement, query)
 
 
-def _touches(statement: Statement, ask: Ask) -> bool:
-    """Return whether a statement applies to some resource that starts with the one asked for."""
+def _touches(statement: Statement, query: Ask) -> bool:
+    """Return whether a statement applies to some resource that starts with the queried one."""
     is_named = (
-        not _names_all(statement, ask) if statement.not_resources else _names_some(statement, ask)
+        not _names_all(statement, query)
+        if statement.not_resources
+        else _names_some(statement, query)
     )
-    return is_named and _applies_otherwise(statement, ask)
+    return is_named and _applies_otherwise(statement, query)
 
 
-def _names_all(statement: Statement, ask: Ask) -> bool:
-    return any(one.matches_all_from(ask.resource, ask.lookup) for one in statement.resources)
+def _names_all(statement: Statement, query: Ask) -> bool:
+    return any(one.matches_all_from(query.resource, query.lookup) for one in statement.resources)
 
 
-def _names_some(statement: Statement, ask: Ask) -> bool:
-    return any(one.matches_some_from(ask.resource, ask.lookup) for one in statement.resources)
+def _names_some(statement: Statement, query: Ask) -> bool:
+    return any(one.matches_some_from(query.resource, query.lookup) for one in statement.resources)
 
 
-def _applies_otherwise(statement: Statement, ask: Ask) -> bool:
+def _applies_otherwise(statement: Statement, query: Ask) -> bool:
     """Return whether a statement applies, whatever the resource is."""
-    return replace(statement, resources=(), not_resources=True).applies(ask)
+    return replace(statement, resources=(), not_resources=True).applies(query)

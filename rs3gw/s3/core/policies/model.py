@@ -1,6 +1,6 @@
-"""Policies of buckets and users, and what one policy answers to a request.
+"""Policies of buckets and users, and the evaluation of one policy for a request.
 
-`decision` combines the answers of all policies and access control lists.
+`decision` combines the results of all policies and access control lists.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,7 +32,7 @@ _POSITIVE = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """Who asks: anonymous (""), an account, or one of its users."""
+    """The caller: anonymous (""), an account, or one of its users."""
 
     account: str = ""
     user_id: str = ""
@@ -90,7 +90,7 @@ class Context(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """One question to a policy.
+    """The input for evaluating one policy.
 
     Attributes:
         principal: The only source of keys such as aws:username; `context` cannot set them.
@@ -133,28 +133,28 @@ class PrincipalRef:
     account: str = ""
     name: str = ""
 
-    def matches(self, ask: Ask, *, accounts_cover_users: bool) -> bool:
-        principal = ask.principal
+    def matches(self, query: Ask, *, accounts_cover_users: bool) -> bool:
+        principal = query.principal
         if self.kind == "anyone":
             return True
         if self.kind == "service":
-            return self.name in ask.values("aws:principalservicename")
+            return self.name in query.values("aws:principalservicename")
         if principal.is_anonymous or self.kind == "other":
             return False
         if self.kind == "account":
             covered = accounts_cover_users or not principal.is_user
             return covered and self.account == principal.account
-        return self._is_user(ask)
+        return self._is_user(query)
 
-    def _is_user(self, ask: Ask) -> bool:
-        principal = ask.principal
+    def _is_user(self, query: Ask) -> bool:
+        principal = query.principal
         if self.account:
             same = self.account == principal.account and principal.is_user
             return same and self.name == principal.user_name
         if self.name == (principal.user_id or principal.account):
             return True
         # Without an account, a user name means a user of the bucket's owner.
-        is_owner_account = ask.values("aws:resourceaccount") == (principal.account,)
+        is_owner_account = query.values("aws:resourceaccount") == (principal.account,)
         return is_owner_account and principal.is_user and self.name == principal.user_name
 
 
@@ -178,33 +178,33 @@ class Statement:
     not_principals: bool = False
     source: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
 
-    def applies(self, ask: Ask) -> bool:
+    def applies(self, query: Ask) -> bool:
         return (
-            self.matches_action(ask.action)
-            and self.matches_principal(ask)
-            and self.matches_resource(ask)
-            and all(c.holds(ask.values(c.key), ask.lookup) for c in self.conditions)
+            self.matches_action(query.action)
+            and self.matches_principal(query)
+            and self.matches_resource(query)
+            and all(c.holds(query.values(c.key), query.lookup) for c in self.conditions)
         )
 
     def matches_action(self, action: str) -> bool:
         name = action.lower()
         return any(p.matches(name, no_variables) for p in self.actions) is not self.not_actions
 
-    def matches_resource(self, ask: Ask) -> bool:
-        matches = any(p.matches(ask.resource, ask.lookup) for p in self.resources)
+    def matches_resource(self, query: Ask) -> bool:
+        matches = any(p.matches(query.resource, query.lookup) for p in self.resources)
         return matches is not self.not_resources
 
-    def matches_principal(self, ask: Ask) -> bool:
+    def matches_principal(self, query: Ask) -> bool:
         if self.principals is None:
             return True
         # NotPrincipal with an account exempts the account itself, not its users.
-        cover = not self.not_principals and not (self.allows and ask.by_name)
-        matches = any(ref.matches(ask, accounts_cover_users=cover) for ref in self.principals)
+        cover = not self.not_principals and not (self.allows and query.by_name)
+        matches = any(ref.matches(query, accounts_cover_users=cover) for ref in self.principals)
         return matches is not self.not_principals
 
     @property
     def depends_on_request(self) -> bool:
-        """Whether a condition asks for more than who the caller is."""
+        """Whether a condition depends on more than the caller's identity."""
         return any(condition.key not in IDENTITY_KEYS for condition in self.conditions)
 
     def written_conditions(self) -> list[tuple[str, str, Condition]]:
@@ -233,13 +233,13 @@ class Policy:
     statements: tuple[Statement, ...]
     title: str = field(default="", compare=False)
 
-    def decide(self, ask: Ask) -> Decision:
-        """Return the answer of the policy: "deny" when any statement denies."""
+    def decide(self, query: Ask) -> Decision:
+        """Return the decision of the policy: "deny" when any statement denies."""
         decision: Decision = "none"
         for statement in self.statements:
             if statement.allows and decision == "allow":
                 continue
-            if statement.applies(ask):
+            if statement.applies(query):
                 if not statement.allows:
                     return "deny"
                 decision = "allow"

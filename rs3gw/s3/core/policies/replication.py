@@ -9,7 +9,7 @@ _REPLICATION_ACTIONS = "s3:replicate"
 
 
 def with_roles_as_accounts(policy: Policy) -> Policy:
-    """Return a policy in which a role stands for its account.
+    """Return a policy in which each role is replaced by its account.
 
     At Amazon, a role of the source's account replicates. Here there are no roles.
     """

@@ -1,4 +1,4 @@
-"""What is known about one request, for the conditions of policies."""
+"""The attributes of a request that policy conditions can test."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -22,7 +22,7 @@ CONTINUING_OPERATIONS = frozenset({"CompleteMultipartUpload", "UploadPart", "Upl
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Document:
-    """What the XML document of a request asks for."""
+    """The values in a request's XML document that condition keys use."""
 
     lock_mode: str = ""
     retain_until: datetime | None = None

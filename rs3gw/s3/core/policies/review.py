@@ -35,7 +35,7 @@ class Finding:
 
     Attributes:
         path: Leads to the part from its statement.
-        refusal: Amazon's words for refusing the policy; "" if it can be saved.
+        refusal: Amazon's error message for the policy; "" if it can be saved.
         never_matches: Whether the whole statement applies to no request.
     """
 
@@ -78,7 +78,7 @@ def check(text: str | bytes, *, bucket: str = "", stored: str = "") -> Policy:
 
 @lru_cache(maxsize=1024)
 def review(text: str, *, bucket: str = "") -> Review:
-    """Return what people should know about a stored policy; "" stands for none."""
+    """Return the warnings about a stored policy; "" means no policy."""
     if not text:
         return Review()
     try:

@@ -98,7 +98,7 @@ class LifecycleRule:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VersionFacts:
-    """What the rules need to know about one version of a key.
+    """The attributes of one version that lifecycle rules evaluate.
 
     Attributes:
         became_noncurrent_at: When the next newer version was written; None for the current one.
@@ -126,7 +126,7 @@ class Deletion:
     """One deletion, and the rule that demands it.
 
     EXPIRE_CURRENT deletes the key as a client would, by a delete marker where the bucket has
-    versions. The other kinds delete the version for good.
+    versions. The other kinds delete the version permanently.
     """
 
     kind: DeletionKind

@@ -15,7 +15,7 @@ AUTHOR = "create_user"
 
 
 class Command(ReportCommand):
-    """Creates what is missing of a user and its key; the node may run meanwhile."""
+    """Creates a user and its key unless they exist; the node may be running."""
 
     help = "Create an S3 account or user with an access key, on every node."
 

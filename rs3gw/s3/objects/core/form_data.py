@@ -124,7 +124,7 @@ def _filename(parameters: Mapping[str, str]) -> str:
 
 
 class _Source:
-    """The received bytes that were not used yet."""
+    """Reads the parts of a multipart body from a buffered stream."""
 
     def __init__(self, read: Read, boundary: bytes) -> None:
         self._read = read
@@ -186,7 +186,7 @@ class _Source:
             position = self._buffer.find(self._delimiter, start)
             if position < 0:
                 cut = max(0, len(self._buffer) - keep)
-            elif self._ends_at(position):
+            elif self._is_boundary_at(position):
                 piece = self._buffer[:position]
                 self._buffer = self._buffer[position + len(self._delimiter) :]
                 if piece:
@@ -203,7 +203,7 @@ class _Source:
             start = 0
             self._fill()
 
-    def _ends_at(self, position: int) -> bool:
+    def _is_boundary_at(self, position: int) -> bool:
         return bool(_DELIMITER_END.match(self._buffer, position + len(self._delimiter)))
 
     def _is_undecided(self, position: int) -> bool:

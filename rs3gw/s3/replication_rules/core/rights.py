@@ -1,4 +1,4 @@
-"""What a rule does at its destination, in the actions and resources of policies."""
+"""The policy actions and resources that a rule needs at its destination."""
 
 from replication.core.rules import OnExit, Rule
 from rs3gw.s3.core.policies.key_ranges import KeyRange

@@ -23,7 +23,7 @@ class Destinations:
     """The regions that a caller may name.
 
     Attributes:
-        refusal: What to tell a caller who needs a grant and names another one; "" for root.
+        refusal: The error for a caller who needs a grant and names another one; "" for root.
     """
 
     regions: Collection[str]

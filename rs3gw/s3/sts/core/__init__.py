@@ -1,1 +1,1 @@
-"""Requests, answers and claims of STS, without I/O."""
+"""Requests, responses and claims of STS, without I/O."""

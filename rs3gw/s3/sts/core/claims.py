@@ -1,4 +1,4 @@
-"""What the claims of a verified token mean for policies."""
+"""Maps the claims of a verified token to policies, groups and condition keys."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -1,4 +1,4 @@
-"""The query protocol of STS: its parameters, answers and error codes."""
+"""The query protocol of STS: its parameters, responses and error codes."""
 
 import re
 from collections.abc import Mapping
@@ -25,7 +25,7 @@ PARAMETERS = {
 }
 _NAME = r"[A-Za-z0-9_+=,.@-]"
 _ARN = re.compile(rf"arn:[a-z-]+:iam:[^:]*:({_NAME}*):(role|policy)/(?:[!-~]*/)?({_NAME}{{1,128}})")
-# What STS calls the errors of S3.
+# The STS code and status for each S3 error code.
 _CODES = {
     "AuthorizationHeaderMalformed": ("IncompleteSignature", 400),
     "AuthorizationQueryParametersError": ("IncompleteSignature", 400),
@@ -47,7 +47,7 @@ class StsError(Rs3gwError):
 
 @dataclass(frozen=True, slots=True)
 class SessionRequest:
-    """What a client asks of a new session; texts are "" when it names none."""
+    """The requested parameters of a new session; texts are "" when it names none."""
 
     duration_seconds: int
     name: str
