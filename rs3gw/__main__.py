@@ -31,7 +31,7 @@ def main() -> None:
 
         print(release(VERSION, commit()))  # noqa: T201
         return
-    # Who rehearses `backup restore` in the demo's shell must not reach this machine's real node.
+    # A trial `backup restore` in the demo's shell must not reach this machine's real node.
     if not is_demo_shell:
         systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
     offline_commands.drop_settings(sys.argv[1:])

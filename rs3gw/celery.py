@@ -66,7 +66,7 @@ def _set_up_django(application: Celery) -> None:
     """Load Django before the tasks are imported, also under the `celery` command.
 
     This replaces Celery's fixup for Django, which closes the thread's database connection before
-    and after each task. A connection to SQLite that is opened anew reads the whole schema.
+    and after each task. A connection to SQLite that is reopened reads the whole schema.
     """
     import_modules.connect(lambda **_: django.setup(), sender=application, weak=False)
 

@@ -143,7 +143,7 @@ def single_sign_on(*, issuer: str, client_id: str, secret: str, name: str) -> di
 
 
 def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
-    """Return how a process writes its log, from a level on, as `text` or `json`."""
+    """Return Django's LOGGING for a minimum level, formatted as `text` or `json`."""
     command = (sys.argv[1:2] or [""])[0]
     return {
         "version": 1,

@@ -65,7 +65,7 @@ RS3GW_REGION = envstr("RS3GW_REGION", "us-east-1", pattern=_NAME, allowed=_NAME_
 RS3GW_S3_DOMAIN = urls.domain("RS3GW_S3_DOMAIN", envstr("RS3GW_S3_DOMAIN"))
 RS3GW_PUBLIC_URL = urls.public_url("RS3GW_PUBLIC_URL", envstr("RS3GW_PUBLIC_URL", **_URL))
 _is_https_public = RS3GW_PUBLIC_URL.startswith("https://")
-# Somebody else ends TLS then, most often on this machine.
+# A proxy terminates TLS then, most often on this machine.
 _usual_proxies = THIS_MACHINE if _is_https_public and not RS3GW_TLS_CERT else ()
 RS3GW_NAMED_PROXIES = networks("RS3GW_TRUSTED_PROXIES", envlist("RS3GW_TRUSTED_PROXIES"))
 RS3GW_TRUSTED_PROXIES = RS3GW_NAMED_PROXIES or networks("", _usual_proxies)
@@ -130,7 +130,7 @@ RS3GW_ACCESS_LOG = envchoice("RS3GW_ACCESS_LOG", "writes", {"errors", "writes", 
 
 # --- cluster --------------------------------------------------------------------------------
 RS3GW_JOIN_TOKEN = envsecret("RS3GW_JOIN_TOKEN")
-# What a region gave this node when it joined by a token.
+# The secret and settings that this node received when it joined by token.
 _grant = load_grant(RS3GW_DATA_DIR)
 use_region_values(_grant.settings if _grant else {})
 RS3GW_CLUSTER_ENABLED = envbool("RS3GW_CLUSTER_ENABLED", default=bool(RS3GW_JOIN_TOKEN or _grant))
@@ -454,7 +454,7 @@ WHITENOISE_USE_FINDERS = True
 WHITENOISE_AUTOREFRESH = False
 WHITENOISE_MAX_AGE = 3600
 
-# The sign-on service leads the browser back here, which a strict cookie would not survive.
+# The sign-on service redirects the browser back here, which a strict cookie would not survive.
 SESSION_COOKIE_SAMESITE = "Lax" if RS3GW_OIDC_ISSUER else "Strict"
 # One host serves several nodes on several ports, and cookies do not know ports.
 SESSION_COOKIE_NAME = f"rs3gw_session_{RS3GW_BIND_ADDR.rpartition(':')[2]}"

@@ -1,4 +1,4 @@
-"""Says what the confirmation of a restored or copied node would start, and confirms it."""
+"""Previews the effects of confirming a restored or copied node, and confirms it."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -106,9 +106,9 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
 
 
 def take_own_writer_id() -> None:
-    """Give a copied node its own writer id, or other regions would take its changes for old ones.
+    """Give a copied node its own writer id, or other regions would skip its changes as old.
 
-    A node that has other members asks them when it joins whether it needs one.
+    A node that has other members asks them when it joins whether it needs overview.
     """
     mark = confirmation.current_mark()
     if mark is None or mark.shared_actor != identity.load().actor:
@@ -128,15 +128,15 @@ def _running_original(mark: Mark) -> str:
     own = cluster.read().rows.get(identity.load().node_id)
     # Before its first start, the node's row still is the original's.
     address = mark.original_address or ("" if own is None else str(own.address))
-    is_asked = address and settings.RS3GW_CLUSTER_SECRET
-    return address if is_asked and readmission.occupant_of(address) == Occupant.ORIGINAL else ""
+    can_probe = address and settings.RS3GW_CLUSTER_SECRET
+    return address if can_probe and readmission.occupant_of(address) == Occupant.ORIGINAL else ""
 
 
 def _effects(mark: Mark) -> Effects:
     waiting: Counter[str] = Counter()
-    for one in replication.lanes_overview():
-        if one.lane.destination_kind == DestinationKind.REGION:
-            waiting[one.lane.destination] += one.pending + one.retrying
+    for overview in replication.lanes_overview():
+        if overview.lane.destination_kind == DestinationKind.REGION:
+            waiting[overview.lane.destination] += overview.pending + overview.retrying
     local = ReplicationEventRecord.objects.filter(created_at__gte=_since(mark)).exclude(bucket="")
     return replace(
         _expirations(),

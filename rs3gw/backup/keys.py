@@ -27,7 +27,7 @@ _KEY, _PASSPHRASE = b"k", b"p"
 
 @dataclass(frozen=True, slots=True, repr=False)
 class BackupKey:
-    """What an operator gives to encrypt and decrypt backups."""
+    """The key or passphrase that encrypts and decrypts backups."""
 
     secret: str
     is_passphrase: bool

@@ -184,5 +184,5 @@ def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: 
 
 
 def last_output(folder: Path) -> str:
-    """Return the end of what the latest child process wrote."""
+    """Return the tail of the latest child process's output."""
     return (folder / "log").read_text(errors="replace")[-LOG_CHARS_SHOWN:].strip()

@@ -38,7 +38,7 @@ _SECRETS = {
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """What a backup contains; the `manifest` here has no secrets."""
+    """The manifest and totals of a backup; the `manifest` here has no secrets."""
 
     manifest: Mapping[str, Any]
     totals: Totals
@@ -156,7 +156,7 @@ class _ManifestRead(Exception):
 
 
 class _ManifestReader(Consumer):
-    def take_manifest(self, manifest: Mapping[str, Any]) -> None:
+    def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         raise _ManifestRead
 
@@ -195,7 +195,7 @@ class _Restorer(Consumer):
     def __init__(self, stack: ExitStack) -> None:
         self._stack = stack
 
-    def take_manifest(self, manifest: Mapping[str, Any]) -> None:
+    def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         _require_compatible(manifest)
         models = tables.prepare(manifest["tables"])
@@ -203,10 +203,10 @@ class _Restorer(Consumer):
         self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
         self.loader.clear()
 
-    def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        self.loader.take(table, columns, rows)
+    def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        self.loader.insert_rows(table, columns, rows)
 
-    def take_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
+    def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
         body = blobs.stage_stored(chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
@@ -273,7 +273,7 @@ def _upgrade(node_id: str) -> None:
 
 @contextmanager
 def _unconfirmed() -> Iterator[None]:
-    """Mark this node before its data changes; an error takes the mark back, a crash does not."""
+    """Mark this node before its data changes; an error undoes the mark, a crash does not."""
     before = confirmation.current_mark()
     confirmation.mark_unconfirmed()
     try:

@@ -21,7 +21,7 @@ from rs3gw.backup.core.records import ROWS_BYTES, BackupBroken, Writer
 CHUNK_ROWS = 1000
 Model = type[models.Model]
 
-# People log in again, and the worker computes the sums of the index anew.
+# People log in again, and the worker recomputes the sums of the index.
 _NOT_BACKED_UP = frozenset(
     {"sessions.session", *(f"replication.index{name}" for name in ("change", "sum", "sumstate"))}
 )
@@ -193,7 +193,9 @@ class Loader:
                 if model._meta.managed:
                     cursor.execute(f"DELETE FROM {_quoted(model._meta.db_table)}")  # noqa: S608
 
-    def take(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+    def insert_rows(
+        self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]
+    ) -> None:
         """Insert rows unchanged; raises `BackupBroken` for an unknown table or a wrong value."""
         model = self._tables.get(table)
         fields = {} if model is None else {f.attname: f for f in model._meta.concrete_fields}

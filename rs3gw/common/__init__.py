@@ -1,1 +1,1 @@
-"""What every part of rs3gw may use. No models."""
+"""Utilities that every part of rs3gw may use. No models."""

@@ -29,7 +29,7 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
     """Return why an address is refused; "" if it is allowed.
 
     Args:
-        address: A resolved IP address; an IPv6 zone is left out of account.
+        address: A resolved IP address; an IPv6 zone is ignored.
         allowed: Kinds of addresses that are allowed beside ordinary ones: `LOOPBACK`,
             `LINK_LOCAL`, `LINK_LOCAL_EXCEPT_METADATA`.
     """

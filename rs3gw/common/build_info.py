@@ -20,10 +20,10 @@ def commit() -> str:
     if not (HOME / ".git").exists():
         return ""
     try:
-        asked = subprocess.run(GIT, capture_output=True, text=True, timeout=5, check=False)  # noqa: S603
+        result = subprocess.run(GIT, capture_output=True, text=True, timeout=5, check=False)  # noqa: S603
     except (OSError, subprocess.TimeoutExpired):
         return ""
-    return asked.stdout.strip()
+    return result.stdout.strip()
 
 
 def release(version: str, built_from: str) -> str:

@@ -1,7 +1,7 @@
 """The only file that reads a clock or waits.
 
 Everything that decides takes `now` as an argument; the edges of the program read it here,
-so that a test can say what time it is.
+so that a test can set the time.
 """
 
 import time

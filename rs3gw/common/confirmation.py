@@ -3,7 +3,7 @@
 A node that was restored or copied has the keys and the rules of the original, which may still run.
 Until it is confirmed it serves reads and acts on nothing outside its data directory. Three places
 enforce that: `run_records` skips tasks, `cluster.peer.auth` refuses other nodes, and each client
-of another server asks here before it sends.
+of another server checks here before it sends.
 
 The mark is a file and not a row, because a copied data directory may use the original's database.
 """

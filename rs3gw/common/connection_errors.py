@@ -1,4 +1,4 @@
-"""Says in plain words why a connection to another server failed."""
+"""Describes why a connection to another server failed."""
 
 import errno
 import os
@@ -43,14 +43,14 @@ def reason_of(error: BaseException) -> str:
 
 
 def sentence_of(error: BaseException) -> str:
-    """Return the reason as a sentence of its own."""
+    """Return the reason as a full sentence."""
     reason = reason_of(error)
     is_plain_word = reason.partition(" ")[0].isalpha()
     return f"{reason[0].upper()}{reason[1:]}." if is_plain_word else f"{reason}."
 
 
 def printable(text: str | bytes) -> str:
-    """Return a server's own words as one short line."""
+    """Return text from a server as one short line."""
     line = " ".join((text.decode(errors="replace") if isinstance(text, bytes) else text).split())
     return "".join(filter(str.isprintable, line[:TEXT_CHARS_MAX])).rstrip(".")
 

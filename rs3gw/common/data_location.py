@@ -1,4 +1,4 @@
-"""Notices that the data directory is a copy, by a record of where the node last ran.
+"""Detects that the data directory is a copy, by a record of where the node last ran.
 
 A false alarm stops replication, so only two findings count:
 
@@ -41,7 +41,7 @@ class Location:
     changed_ns: int
 
     def has_files_of(self, other: "Location") -> bool:
-        """`chown` changes the time, and some file systems number inodes anew at each mount."""
+        """`chown` changes the time, and some file systems renumber inodes at each mount."""
         return self.inode == other.inode or self.changed_ns == other.changed_ns
 
     def is_on_machine_of(self, other: "Location") -> bool:
@@ -79,7 +79,7 @@ def record() -> None:
 
 
 def hold() -> None:
-    """Show that the data directory is being served, until this process ends."""
+    """Take a shared lock that marks the data directory as served, until this process ends."""
     with suppress(OSError):
         fcntl.flock(os.open(_directory() / ANCHOR_NAME, os.O_RDONLY), fcntl.LOCK_SH | fcntl.LOCK_NB)
 
@@ -104,7 +104,7 @@ def _why_copy(former: Location, now: Location) -> str:
 
 
 def _holds_original(former: Location, now: Location) -> bool:
-    """Return whether the former path still leads to this node, in another directory."""
+    """Return whether the former path still holds this node, in another directory."""
     there = Path(former.path)
     try:
         found = identity.Identity(**json.loads((there / identity.FILE_NAME).read_text("utf-8")))

@@ -41,7 +41,7 @@ def own_connection() -> BaseDatabaseWrapper:
 
 
 def release_connections() -> None:
-    """Give this thread's pooled connection back; SQLite's stays with its thread.
+    """Return this thread's connection to the pool; SQLite's stays with its thread.
 
     Called at the end of a request, and by long-lived threads between two pieces of work.
     """

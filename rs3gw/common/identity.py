@@ -86,7 +86,7 @@ def refresh() -> None:
 
 
 def propose(identity: Identity) -> None:
-    """Write down an identity that is about to replace the present one."""
+    """Store an identity that is about to replace the present one."""
     _write_durably(path().with_suffix(NEXT_SUFFIX), identity)
 
 

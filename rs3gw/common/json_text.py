@@ -1,4 +1,4 @@
-"""Says where a mistake is in JSON that a person wrote, by line and column."""
+"""Locates errors in hand-written JSON, by line and column."""
 
 import json
 import re

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 def prepared(queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
-    """Return a function that runs a query anew each time; its SQL is written once.
+    """Return a function that reruns a query at each call; its SQL is written once.
 
     The query must return tuples by `values_list`, or whole instances without related ones.
     """

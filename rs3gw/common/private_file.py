@@ -32,7 +32,7 @@ def sync_directory(directory: Path) -> None:
 
 @contextmanager
 def locked_directory(directory: Path) -> Iterator[None]:
-    """Keep other threads and processes out, without a file that another user could own."""
+    """Lock out other threads and processes, without a file that another user could own."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         # NFS cannot lock a directory.

@@ -1,4 +1,4 @@
-"""One way to reset what a process remembers of its node: caches, counters and timestamps.
+"""One way to reset the in-memory state of a process: caches, counters and timestamps.
 
 State registers itself where it is declared. Tests call `reset` between two nodes.
 """

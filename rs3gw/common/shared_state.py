@@ -1,4 +1,4 @@
-"""What the web processes of a node have in common, apart from the database.
+"""State that the web processes of a node share, apart from the database.
 
 Short-lived state, such as claims and nonces, must work with a full disk and without a broker, and
 must survive a web process that dies. So it lives in the supervisor that forks the web processes,
@@ -77,7 +77,7 @@ def _call(pipe: Connection, name: tuple[str, str], method: str, /, *args: Any, *
         pipe.send((_Supervisor.calls, name, method, args, named))
         while pipe.poll(CALL_SECONDS_MAX):
             call, result, error = pipe.recv()
-            # Skip late answers to calls that timed out.
+            # Skip late responses to calls that timed out.
             if call == _Supervisor.calls:
                 if error is not None:
                     raise error
@@ -105,13 +105,13 @@ def numbers(count: int = 1) -> memoryview:
 
 
 def renew(version: memoryview) -> None:
-    """Give the first of some `numbers` a new value, so that all processes drop what they cached."""
+    """Give the first shared integer a new value, so that all processes drop their caches."""
     version[0] = int.from_bytes(os.urandom(7))
 
 
 @contextmanager
 def locked(path: Path) -> Iterator[None]:
-    """Keep other threads and processes out; the lock ends with a process that dies."""
+    """Lock out other threads and processes; the lock is released if the process dies."""
     with path.open("ab") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

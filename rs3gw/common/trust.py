@@ -73,7 +73,7 @@ def amqp_options(host: str) -> dict[str, Any]:
         )
         text = b"\n".join(found).decode()
         arguments |= {"cafile": system.cafile, "capath": system.capath, "cadata": text}
-    # The library shakes hands itself, once it has set a time limit.
+    # The library does the handshake itself, once it has set a timeout.
     return {"server_hostname": host, "context": arguments, "do_handshake_on_connect": False}
 
 

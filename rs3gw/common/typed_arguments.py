@@ -23,7 +23,7 @@ class Number:
 
 
 def add_json_to_steps(parser: ArgumentParser, steps: Iterable[ArgumentParser]) -> None:
-    """Take `--json` before, after or without the step of a command."""
+    """Take `--json` before, after or without a subcommand."""
     parser.add_argument("--json", action="store_true", help="print JSON")
     for step in steps:
         step.add_argument("--json", action="store_true", default=SUPPRESS, help="print JSON")

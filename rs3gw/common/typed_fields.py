@@ -19,7 +19,7 @@ TEXT_CHARS_MAX = 100
 
 @dataclass(frozen=True, slots=True)
 class Unit:
-    """What a numeric field measures.
+    """The unit of a numeric field.
 
     Attributes:
         name: What a bare number means, such as `seconds`; empty for a plain number.
@@ -116,7 +116,7 @@ SETTING_RATE = replace(RATE, parse=_rate_of_setting)
 
 
 class UnreadableField(Unreadable):
-    """A field has text that cannot be read; `path` leads to it."""
+    """A field has text that cannot be read; `path` locates it."""
 
     def __init__(self, path: tuple[str | int, ...], reason: str) -> None:
         super().__init__(f"{path[-1]}: {reason}")

@@ -23,7 +23,7 @@ def exact_size(size_bytes: int) -> str:
 
 
 def exact_number(number: float) -> str:
-    """Return a number that nobody takes for thousands: `1.1250`, not `1.125`."""
+    """Format a number so that it cannot be read as thousands: `1.1250`, not `1.125`."""
     text = f"{number:.9f}".rstrip("0").rstrip(".")
     return f"{text}0" if re.fullmatch(r"[1-9]\d{0,2}\.\d{3}", text) else text
 

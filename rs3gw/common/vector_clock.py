@@ -1,4 +1,4 @@
-"""Version vectors: what one history has seen of every writer.
+"""Vector clocks: the highest sequence number seen of each writer.
 
 A `VectorClock` maps an actor to the highest sequence number seen of it; an actor that is not
 there counts as 0. Under `merge` the clocks form a lattice: commutative, associative and
@@ -12,7 +12,7 @@ from operator import methodcaller
 
 
 class Causality(StrEnum):
-    """How one history stands to another."""
+    """Causal order of two vector clocks."""
 
     EQUAL = "equal"
     BEFORE = "before"
@@ -49,7 +49,7 @@ class VectorClock(Mapping[int, int]):
         return self._entries.items()
 
     def covers(self, actor: int, seq: int) -> bool:
-        """Return whether this history has seen the event (actor, seq)."""
+        """Return whether this clock includes the event (actor, seq)."""
         return seq <= self._entries.get(actor, 0)
 
     def increment(self, actor: int) -> "VectorClock":
@@ -61,7 +61,7 @@ class VectorClock(Mapping[int, int]):
         return VectorClock({**self._entries, actor: max(seq, self._entries.get(actor, 0))})
 
     def merge(self, other: Mapping[int, int]) -> "VectorClock":
-        """Return the least clock that has seen all that either side has seen."""
+        """Return the least upper bound of the two clocks."""
         merged = dict(self._entries)
         for actor, seq in other.items():
             if seq > merged.get(actor, 0):
@@ -69,11 +69,11 @@ class VectorClock(Mapping[int, int]):
         return VectorClock(merged)
 
     def dominates(self, other: Mapping[int, int]) -> bool:
-        """Return whether this history has seen everything that `other` has."""
+        """Return whether this clock includes every event of `other`."""
         return all(seq <= self._entries.get(actor, 0) for actor, seq in other.items())
 
     def compare(self, other: "VectorClock") -> Causality:
-        """Return whether this history equals, precedes, follows or is concurrent with `other`."""
+        """Return whether this clock equals, precedes, follows or is concurrent with `other`."""
         ahead, behind = self.dominates(other), other.dominates(self)
         if ahead and behind:
             return Causality.EQUAL

@@ -50,11 +50,11 @@ class Client:
         self.url = url.rstrip("/")
         self._token = token
         self._timeout_seconds = timeout_seconds
-        # A handler that is added later would come after the default one, and never be asked.
+        # A handler that is added later would come after the default one, and never be called.
         secure = [HTTPSHandler(context=_trust(ca_file))] if parts.scheme == "https" else []
         self._opener = build_opener(_NoRedirects, *secure)
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -63,9 +63,9 @@ class Client:
         body: Any = None,
         allows_bytes: bool = False,
     ) -> Any:
-        """Send a request; return the JSON value of its answer, or None if it is empty.
+        """Send a request; return the JSON value of its response, or None if it is empty.
 
-        `path` must be quoted. A `body` of bytes is sent unchanged. With `allows_bytes`, an answer
+        `path` must be quoted. A `body` of bytes is sent unchanged. With `allows_bytes`, a response
         that is not JSON is returned as bytes.
         """
         target = f"{self.url}{path}" + (f"?{urlencode(query)}" if query else "")
@@ -100,15 +100,15 @@ class Client:
 
     def _read(self, request: Request) -> tuple[bytes, bool]:
         deadline = clock.monotonic() + self._timeout_seconds
-        with self._opener.open(request, timeout=self._timeout_seconds) as answer:
+        with self._opener.open(request, timeout=self._timeout_seconds) as response:
             text = bytearray()
-            while chunk := answer.read1(CHUNK_BYTES):
+            while chunk := response.read1(CHUNK_BYTES):
                 text += chunk
                 if clock.monotonic() > deadline:
                     raise TimeoutError
                 if len(text) > ANSWER_BYTES_MAX:
                     raise RemoteError("The answer is too large. Request fewer items.")
-            is_json = "json" in answer.headers.get("Content-Type", "")
+            is_json = "json" in response.headers.get("Content-Type", "")
         return bytes(text), is_json
 
 

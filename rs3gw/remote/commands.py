@@ -138,24 +138,24 @@ def _token_in_file() -> str:
         raise RemoteError(f"The token file cannot be read: {error}") from None
 
 
-def _print(answer: Any, lines: Callable[[Any], Iterable[str]]) -> None:
+def _print(response: Any, lines: Callable[[Any], Iterable[str]]) -> None:
     if _is_json():
-        click.echo(json.dumps(answer, indent=2, ensure_ascii=False))
-    elif answer is not None:
-        click.echo("\n".join(lines(answer)))
+        click.echo(json.dumps(response, indent=2, ensure_ascii=False))
+    elif response is not None:
+        click.echo("\n".join(lines(response)))
 
 
 def _all_pages(client: Client, operation: Operation, filters: Mapping[str, Any]) -> Any:
     """Return the rows of a list; with a `limit`, only that many."""
     query: Mapping[str, Any] = {"limit": ROWS, **filters}
-    answer = client.ask("GET", operation.path, query=query)
-    if not isinstance(answer, Mapping) or "next" not in answer:
-        return answer
-    rows, limit = answer["results"], filters.get("limit")
-    while answer["next"] and (limit is None or len(rows) < limit):
-        query = dict(parse_qsl(urlsplit(answer["next"]).query))
-        answer = client.ask("GET", operation.path, query=query)
-        rows += answer["results"]
+    response = client.request("GET", operation.path, query=query)
+    if not isinstance(response, Mapping) or "next" not in response:
+        return response
+    rows, limit = response["results"], filters.get("limit")
+    while response["next"] and (limit is None or len(rows) < limit):
+        query = dict(parse_qsl(urlsplit(response["next"]).query))
+        response = client.request("GET", operation.path, query=query)
+        rows += response["results"]
     return rows[:limit]
 
 
@@ -192,29 +192,29 @@ def _policy_in(given: str) -> str:
 def _run(operation: Operation, given: dict[str, Any]) -> None:
     client = _client(seconds=operation.seconds)
     is_confirmed = given.pop("yes", False)
-    # Only the node's spelling asks, as it does there. Scripts say `--force true` and never did.
-    is_asked = given.get("force") == ALONE and not is_confirmed and sys.stdin.isatty()
-    if is_asked and not click.confirm("Writes may be lost. Force the fail-over?", err=True):
+    # Only a bare `--force` prompts, as on a node. Scripts say `--force true` and never did.
+    must_prompt = given.get("force") == ALONE and not is_confirmed and sys.stdin.isatty()
+    if must_prompt and not click.confirm("Writes may be lost. Force the fail-over?", err=True):
         raise RemoteError("Nothing was changed.")
     fields = _fields(operation, given)
     if operation.columns:
         columns = operation.columns.split()
-        answer = _all_pages(client, operation, fields)
-        _print(answer, lambda rows: printing.table(_rows_in(rows, operation.rows), columns))
+        response = _all_pages(client, operation, fields)
+        _print(response, lambda rows: printing.table(_rows_in(rows, operation.rows), columns))
         return
     path = operation.path
     for name in operation.in_path():
         path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
     if operation.method == "GET":
-        answer = client.ask("GET", path, query=fields)
+        response = client.request("GET", path, query=fields)
     else:
-        answer = client.ask(operation.method, path, body=fields)
+        response = client.request(operation.method, path, body=fields)
     special = {"trace": printing.trace, "explain": printing.explanation}
-    _print(answer, special.get(operation.command, printing.facts))
+    _print(response, special.get(operation.command, printing.facts))
 
 
-def _rows_in(answer: Any, name: str) -> Any:
-    return answer if isinstance(answer, list) else answer[name]
+def _rows_in(response: Any, name: str) -> Any:
+    return response if isinstance(response, list) else response[name]
 
 
 def _flag(field: str) -> str:
@@ -288,9 +288,9 @@ def _resolve(conflict: str, keep: str, others_to: str, **many: str) -> None:
         path, body = f"{quote(conflict, safe='')}/keep", {"write": keep, "others_to": others_to}
     else:
         path, body = "settle", {**many, "rule": keep}
-    answer = _client().ask("POST", f"/api/conflicts/{path}/", body=body)
-    _print(answer, printing.facts)
-    if answer.get("failed"):
+    response = _client().request("POST", f"/api/conflicts/{path}/", body=body)
+    _print(response, printing.facts)
+    if response.get("failed"):
         click.get_current_context().exit(1)
 
 
@@ -304,9 +304,9 @@ _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _print(_client().ask("GET", "/api/config/"), printing.facts)
+        _print(_client().request("GET", "/api/config/"), printing.facts)
         return
-    text = _client().ask("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
+    text = _client().request("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
     with click.open_file(output or "-", "wb") as target:
         target.write(text)
 
@@ -315,9 +315,9 @@ def _export(output: str | None) -> None:
 def _plan(file: BinaryIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _text_of(file), "prune": prune}
-    answer = _client().ask("POST", "/api/config/plan/", body=wanted)
-    _print(answer, printing.plan)
-    if answer["changes"]:
+    response = _client().request("POST", "/api/config/plan/", body=wanted)
+    _print(response, printing.plan)
+    if response["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
 
 
@@ -326,7 +326,7 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
     client = _client()
     wanted = {"configuration": _text_of(file), "prune": prune}
-    plan = client.ask("POST", "/api/config/plan/", body=wanted)
+    plan = client.request("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
         _print(plan, printing.plan)
     if plan["changes"] and not yes:
@@ -341,12 +341,12 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     ]
     names = [value["after"] for value in named if value and value["after"]]
     secrets = {name: secret for name in names if (secret := env.raw(name))}
-    answer = client.ask("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
-    if not _is_json() and answer["changes"] != plan["changes"]:
+    response = client.request("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
+    if not _is_json() and response["changes"] != plan["changes"]:
         click.echo("The region changed in the meantime. These changes were applied:")
-        _print(answer, printing.plan)
+        _print(response, printing.plan)
     else:
-        _print(answer, lambda done: [f"Done: {len(done['changes'])} changed."])
+        _print(response, lambda done: [f"Done: {len(done['changes'])} changed."])
 
 
 @_add_to(remote, click.Option(["--user"], prompt="Name", help="A staff user of the node."))
@@ -361,14 +361,14 @@ def _login(user: str) -> None:
     label = f"rs3gw on {platform.node()}"[:LABEL_CHARS_MAX]
     body = {"username": user, "password": _read_secret("Password"), "name": label}
     try:
-        answer = client.ask("POST", "/api/token/", body=body)
+        response = client.request("POST", "/api/token/", body=body)
     except RemoteError as error:
         if error.code != "SecondFactorNeeded":
             raise
         body["code"] = _read_secret("Code of the second factor")
-        answer = client.ask("POST", "/api/token/", body=body)
+        response = client.request("POST", "/api/token/", body=body)
     try:
-        write_durably(Path(file), answer["token"])
+        write_durably(Path(file), response["token"])
     except OSError as error:
         raise RemoteError(f"The token file cannot be written: {error}") from None
     click.echo(f"{file} has a token for {client.url}.", err=True)
@@ -389,23 +389,23 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
     values = dict(_pair(field) for field in fields)
     is_query = method == "GET" or data is not None
-    answer = _client().ask(
+    response = _client().request(
         method,
         quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~"),
         query=values if is_query else None,
         body=data.read() if data else None if is_query else values,
         allows_bytes=True,
     )
-    if isinstance(answer, bytes):
-        click.echo(answer, nl=False)
-    elif answer is not None:
-        click.echo(json.dumps(answer, indent=2, ensure_ascii=False))
+    if isinstance(response, bytes):
+        click.echo(response, nl=False)
+    elif response is not None:
+        click.echo(json.dumps(response, indent=2, ensure_ascii=False))
 
 
 @_add_to(remote, click.Argument(["word"], default=""))
 def _routes(word: str) -> None:
     """List the requests for `rs3gw api`; with a word, only those that contain it."""
-    paths = _client().ask("GET", "/api/schema/", query={"format": "json"})["paths"]
+    paths = _client().request("GET", "/api/schema/", query={"format": "json"})["paths"]
     rows = [
         {"method": method.upper(), "path": path, "does": spec.get("description", "").split("\n")[0]}
         for path, methods in paths.items()

@@ -24,9 +24,9 @@ class Operation:
         optional: An optional field, as the last argument.
         fixed: Fields that always have these values.
         files: Fields that options read from files, in base64; `NAME_file` sends NAME as text.
-        columns: Fields that a table shows; if empty, all fields of the answer are shown.
-        rows: The field of the answer that contains the rows.
-        seconds: Default time limit of the answer.
+        columns: Fields that a table shows; if empty, all fields of the response are shown.
+        rows: The field of the response that contains the rows.
+        seconds: Default time limit of the response.
     """
 
     command: str

@@ -1,4 +1,4 @@
-"""Prints answers of the REST API for people."""
+"""Prints responses of the REST API for people."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -8,7 +8,7 @@ MARKS = {"create": "+", "change": "~", "delete": "-"}
 
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator[str]:
-    """Return a head and a line for each row; a dot in a column leads into a nested field."""
+    """Return a head and a line for each row; a dot in a column selects a nested field."""
     head = [column.replace(".", " ").replace("_", " ").upper() for column in columns]
     lines = [[cell(_field(row, column)) for column in columns] for row in rows]
     widths = [max(map(len, column)) for column in zip(head, *lines, strict=True)]
@@ -16,13 +16,13 @@ def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator
         yield "  ".join(map(str.ljust, line, widths)).rstrip()
 
 
-def facts(answer: Any) -> Iterator[str]:
-    """Return a line for each field of an answer; nested ones and tables are indented."""
-    if not isinstance(answer, Mapping):
-        yield cell(answer)
+def facts(response: Any) -> Iterator[str]:
+    """Return a line for each field of a response; nested ones and tables are indented."""
+    if not isinstance(response, Mapping):
+        yield cell(response)
         return
-    width = max(map(len, answer), default=0)
-    for name, value in answer.items():
+    width = max(map(len, response), default=0)
+    for name, value in response.items():
         if isinstance(value, Mapping) and value:
             yield f"{name}:"
             yield from (f"  {line}" for line in facts(value))
@@ -33,45 +33,45 @@ def facts(answer: Any) -> Iterator[str]:
             yield f"{name.ljust(width)}  {cell(value)}"
 
 
-def trace(answer: Mapping[str, Any]) -> Iterator[str]:
+def trace(response: Mapping[str, Any]) -> Iterator[str]:
     """Return the state of an object, then each node, region and rule that has to do with it."""
-    yield cell(answer["verdict"])
-    for place in [*answer["members"], *answer["regions"]]:
+    yield cell(response["verdict"])
+    for place in [*response["members"], *response["regions"]]:
         served = place["served"] or {"kind": "nothing"}
         kind = served["kind"].replace("_", " ")
         version = f", version {served['version_id']}" if served.get("version_id") else ""
         yield cell(f"  {place['name']}: {place['problem'] or kind + version}")
-    for rule in answer["rules"]:
+    for rule in response["rules"]:
         verb = "sends it" if rule["is_chosen"] else "does not send it"
         reason = f": {rule['reason']}" if rule["reason"] else ""
         yield cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
 
 
-def explanation(answer: Mapping[str, Any]) -> Iterator[str]:
+def explanation(response: Mapping[str, Any]) -> Iterator[str]:
     """Return the decision about a request, then the statements that make it or come near."""
-    verdict = "Allowed" if answer["is_allowed"] else "Denied"
-    yield cell(f"{verdict}: {answer['action']} on {answer['resource']}")
-    yield cell(answer["summary"])
-    for one in [*answer["statements"], *answer["near_misses"]]:
+    verdict = "Allowed" if response["is_allowed"] else "Denied"
+    yield cell(f"{verdict}: {response['action']} on {response['resource']}")
+    yield cell(response["summary"])
+    for one in [*response["statements"], *response["near_misses"]]:
         sid = f" ({one['sid']})" if one["sid"] else ""
         verb = "nearly allows it" if one["mismatches"] else "decides"
         yield cell(f"Statement {one['number']}{sid} of {one['policy']} {verb}:")
         yield from (f"  {cell(line)}" for line in [*one["mismatches"], one["text"]])
 
 
-def plan(answer: Mapping[str, Any]) -> Iterator[str]:
+def plan(response: Mapping[str, Any]) -> Iterator[str]:
     """Return what a configuration changes, object by object."""
-    for change in answer["changes"]:
+    for change in response["changes"]:
         action = change["action"]
         yield f"{MARKS.get(action, '*')} {action} {cell(change['name'])} in {change['section']}"
         for name, value in change["values"].items():
             old = f"{cell(value['before'])} -> " if action == "change" else ""
             yield f"    {name}: {old}{cell(value['after'])}"
-    if not answer["changes"]:
+    if not response["changes"]:
         yield "Nothing to change: everything is as the configuration says."
-    if answer["unnamed"]:
-        yield f"Not in the file, and kept without --prune: {cell(answer['unnamed'])}"
-    yield from (f"Warning: {cell(warning)}" for warning in answer.get("warnings", ()))
+    if response["unnamed"]:
+        yield f"Not in the file, and kept without --prune: {cell(response['unnamed'])}"
+    yield from (f"Warning: {cell(warning)}" for warning in response.get("warnings", ()))
 
 
 def cell(value: Any) -> str:

@@ -23,7 +23,7 @@ class Step(click.Command):
 
 
 class Steps(click.Group):
-    """A group whose step may follow options, or be written as one: `jobs --pause NAME`."""
+    """A group whose subcommand may follow options, or be written as one: `jobs --pause NAME`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         params = [one for command in self.commands.values() for one in command.params]
@@ -45,7 +45,7 @@ def _with_values(args: Sequence[str], switches: Collection[str]) -> list[str]:
 
 
 def _step_first(args: list[str], steps: Collection[str], flags: Collection[str]) -> list[str]:
-    """Move the name of the step to the front; `flags` are the options that take no value."""
+    """Move the subcommand to the front; `flags` are the options that take no value."""
     at = 0
     while at < len(args) and args[at] != "--":
         name, has_value, value = args[at].partition("=")

@@ -1,4 +1,4 @@
-"""What answers on each port: two handlers of one Django project, chosen by path.
+"""The WSGI application of each port: two handlers of one Django project, chosen by path.
 
 The control plane runs through the full middleware chain. S3 and peer requests run through a
 handler without any: they have their own authentication, and each middleware costs as much as a
@@ -64,22 +64,22 @@ class LeanHandler:
         except BaseException:
             release_connections()
             raise
-        answer = _Stream() if response.streaming else _Whole([response.content])  # type: ignore[attr-defined]
-        answer.response, answer.file_slice = response, getattr(response, "file_to_stream", None)
+        body = _Stream() if response.streaming else _Whole([response.content])  # type: ignore[attr-defined]
+        body.response, body.file_slice = response, getattr(response, "file_to_stream", None)
         if database.has_read and response.status_code < 500 and not _is_durable(database, environ):
-            answer.close()
+            body.close()
             return _disk_fails(start_response)
         try:
             status = f"{response.status_code} {response.reason_phrase}"
             start_response(status, list(response.items()))
         except BaseException:
-            answer.close()
+            body.close()
             raise
-        return answer
+        return body
 
 
 class _Answer:
-    """A response's chunks; closing it gives the database connection back."""
+    """A response's chunks; closing it releases the database connection."""
 
     response: Any
     # A part of a file that the kernel sends instead, if the view has one.
@@ -96,7 +96,7 @@ class _Answer:
 
 
 class _Whole(_Answer, list[bytes]):
-    """A body in one piece, whose length the server can tell."""
+    """A body in one piece, whose length the server can compute."""
 
 
 class _Stream(_Answer):
@@ -105,7 +105,7 @@ class _Stream(_Answer):
 
 
 def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
-    """Wait until what an answer says is on the disk; return whether it may be sent.
+    """Wait until the data in a response is on the disk; return whether it may be sent.
 
     While the disk fails, clients can still read. Other nodes cannot: they would keep changes that
     this node may lose.
@@ -133,13 +133,13 @@ def _disk_fails(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
 
 
 def _is_signed(environ: dict[str, Any]) -> bool:
-    """Return whether an S3 client asks; it gets an S3 error for a reserved bucket name."""
+    """Return whether an S3 client signed it; that gets an S3 error for a reserved bucket name."""
     authorization: str = environ.get("HTTP_AUTHORIZATION", "")
     return authorization.startswith("AWS4-HMAC-SHA256")
 
 
 def s3_port_app() -> WsgiApp:
-    """Return what answers on the S3 port."""
+    """Return the WSGI application of the S3 port."""
     control = import_string("rs3gw.wsgi.application")
     endpoint = LeanHandler("rs3gw.s3.views.endpoint", is_s3=True)
 
@@ -161,7 +161,7 @@ def s3_port_app() -> WsgiApp:
 
 
 def is_s3_request(request: Request) -> bool:
-    """Return whether a request on the S3 port is S3's; the control plane is never turned away."""
+    """Return whether a request on the S3 port is S3's; the control plane is never rejected."""
     path = request.target.decode("latin-1").partition("?")[0]
     if not _is_control(unquote(path, "latin-1") if "%" in path else path):
         return True
@@ -170,7 +170,7 @@ def is_s3_request(request: Request) -> bool:
 
 
 def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
-    """Return what limits the S3 requests of this process, and count them."""
+    """Return the admission control for this process's S3 requests, with its metrics."""
     from rs3gw.s3 import request_counters
 
     admission = Admission(
@@ -189,7 +189,7 @@ def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
 
 
 def cluster_port_app() -> WsgiApp:
-    """Return what answers on the cluster port."""
+    """Return the WSGI application of the cluster port."""
     return LeanHandler("rs3gw.server.app.peer_view")
 
 

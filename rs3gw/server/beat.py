@@ -154,13 +154,13 @@ class Beat:
         for pool in self._pools:
             pool.wait()
 
-    def turn(self) -> float:
-        """Start the due tasks; return the seconds until the next turn."""
+    def start_due(self) -> float:
+        """Start the due tasks; return the seconds until the next call."""
         now = clock.monotonic()
         return max(0.0, min(pool.start_due(now) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:
-        while not self._stopping.wait(self.turn()):
+        while not self._stopping.wait(self.start_due()):
             pass
 
 
@@ -174,7 +174,7 @@ class NodeScheduler(Scheduler):
         status_socket.serve(status_socket.Role.SCHEDULER)
 
     def tick(self, *_: Any, **__: Any) -> float:
-        return self._beat.turn()
+        return self._beat.start_due()
 
     def close(self) -> None:
         """Wait for the running tasks."""

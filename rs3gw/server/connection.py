@@ -27,7 +27,7 @@ HEAD_RECEIVE_BYTES = 32 * 1024
 
 
 class NextStep(enum.Enum):
-    """What the listener does with a connection after a thread has served it.
+    """The listener's next action on a connection after a thread has served it.
 
     PARK waits for input in the selector, AGAIN for a thread, and QUEUE for an admission slot.
     LINGERING_CLOSE discards input for a moment, so that the client can still read the response.
@@ -46,7 +46,7 @@ class ListenerState:
     Attributes:
         admission: None if requests are not limited.
         ready: Connections that wait for a thread.
-        is_closing: The server stops, so each connection ends with its next answer.
+        is_closing: The server stops, so each connection ends with its next response.
     """
 
     admission: Admission | None = None

@@ -43,7 +43,7 @@ def check() -> None:
 
 
 def warn() -> None:
-    """Log what is wrong with a database on which the node runs all the same."""
+    """Log database problems that do not prevent the start."""
     if connection.vendor == "sqlite":
         return
     facts = _read_facts()

@@ -1,4 +1,4 @@
-"""One request and its answer: the WSGI environment, the body, and what is sent back.
+"""One request and its response: the WSGI environment, the body, and what is sent back.
 
 Header values keep their bytes (latin-1), the request target is passed on as sent, a body that
 ends early is an error and not a short read, and `100 Continue` is sent when the application first
@@ -28,7 +28,7 @@ UNDERSCORED = "rs3gw.underscored_headers"
 # All other headers by lower-case name, so that the S3 endpoint need not collect them again.
 PLAIN_HEADERS = "rs3gw.headers"
 _breaks_line = re.compile("[\r\n\0]").search
-# The server frames answers; an application cannot set these.
+# The server frames responses; an application cannot set these.
 OUR_HEADERS = frozenset(
     {"connection", "content-length", "transfer-encoding", "keep-alive", "server", "date"}
 )
@@ -55,7 +55,7 @@ class Client(Protocol):
 
 
 class Exchange:
-    """One request and its answer. It is also `wsgi.input`: the request's body, as it arrives."""
+    """One request and its response. It is also `wsgi.input`: the request's body, as it arrives."""
 
     _awaits_continue = _is_head_sent = _is_chunked = False
     _status = ""
@@ -116,7 +116,7 @@ class Exchange:
         return iter(self.readline, b"")
 
     def _receive(self) -> bool:
-        """Wait until a piece of the body is there; return False at its end."""
+        """Wait until a piece of the body arrives; return False at its end."""
         request = self._request
         while not request.body and not request.is_complete:
             if self._awaits_continue:
@@ -151,15 +151,15 @@ class Exchange:
             self._awaits_continue = "100-continue" in environ["HTTP_EXPECT"].lower()
         return environ
 
-    # --- the answer ----------------------------------------------------------------------------
+    # --- the response --------------------------------------------------------------------------
 
     def run(self, app: WsgiApp, base: dict[str, Any], server: Server) -> bool:
-        """Call the application and send its answer; return whether the connection may go on."""
-        answer: Iterable[bytes] = ()
+        """Call the application and send its response; return whether the connection may go on."""
+        response: Iterable[bytes] = ()
         try:
-            answer = app(self._environ(base), self._start)
+            response = app(self._environ(base), self._start)
             self._keeps_alive = self._keeps_alive and not server.is_closing
-            self._send_answer(answer)
+            self._send_answer(response)
         except ClientGoneError:
             self._keeps_alive = False
         except Exception:
@@ -167,8 +167,8 @@ class Exchange:
             self._answer_failure()
         finally:
             try:
-                if hasattr(answer, "close"):
-                    answer.close()
+                if hasattr(response, "close"):
+                    response.close()
             except Exception:
                 logger.exception("closing an answer failed")
         return self._keeps_alive
@@ -185,15 +185,15 @@ class Exchange:
         self._status, self._headers = status, headers
         return self._write
 
-    def _send_answer(self, answer: Iterable[bytes]) -> None:
-        part = getattr(answer, "file_slice", answer)
+    def _send_answer(self, response: Iterable[bytes]) -> None:
+        part = getattr(response, "file_slice", response)
         if isinstance(part, FileSlice):
             self._send_file(part)
             return
         only_length = None
-        if isinstance(answer, list | tuple) and len(answer) <= 1:
-            only_length = len(answer[0]) if answer else 0
-        for chunk in answer:
+        if isinstance(response, list | tuple) and len(response) <= 1:
+            only_length = len(response[0]) if response else 0
+        for chunk in response:
             if chunk:
                 self._write(chunk, only_length)
         if not self._is_head_sent:
@@ -235,7 +235,7 @@ class Exchange:
             self._client.send(head + chunk)
 
     def _response_head(self, length: int | None) -> bytes:
-        """Return the answer's head; `length` is the body's where it is known without a header."""
+        """Return the response's head; `length` is the body's where it is known without a header."""
         if not self._status:
             raise AssertionError("the application gave no status")
         lines = [f"HTTP/1.1 {self._status}"]
@@ -306,7 +306,7 @@ class Exchange:
 
 
 def base_environ(scheme: str, host: str, port: int, *, is_forked: bool) -> dict[str, Any]:
-    """Return what the environments of all requests of a port have in common."""
+    """Return the WSGI variables that all requests of a port share."""
     return {
         "wsgi.version": (1, 0),
         "wsgi.url_scheme": scheme,

@@ -1,4 +1,4 @@
-"""A part of a file as an answer's body: the kernel copies it to the socket, Python never sees it.
+"""A part of a file as a response's body: the kernel copies it to the socket, Python never sees it.
 
 Applications reach it as `environ["rs3gw.file_slice"](file, offset, length)`, or for whole files
 as the `wsgi.file_wrapper` of PEP 3333. It is an ordinary iterable too.
@@ -62,7 +62,7 @@ class _Blocks:
 
 
 def file_wrapper(file: Any, block_bytes: int = READ_BYTES) -> FileSlice | _Blocks:
-    """Return the rest of a file as an answer's body (`wsgi.file_wrapper`)."""
+    """Return the rest of a file as a response's body (`wsgi.file_wrapper`)."""
     try:
         status = os.fstat(file.fileno())
         position = file.tell()

@@ -1,4 +1,4 @@
-"""What a new node needs before it can serve: tables, identity, clock, first admin and first key."""
+"""Initialises a new node: tables, identity, clock, first admin and first key."""
 
 import contextlib
 import logging
@@ -33,7 +33,7 @@ CLUSTER_SETTINGS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FirstStart:
-    """What the first start has created, to be shown to the operator.
+    """The credentials that the first start has created, to be shown to the operator.
 
     Attributes:
         admin_user: "" if no admin was created.

@@ -43,7 +43,7 @@ def _nothing() -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListenerConfig:
-    """One port: where it listens, what answers, and how many threads it has.
+    """One port: its address, WSGI application and number of threads.
 
     Attributes:
         certificate: None for plain HTTP.
@@ -181,7 +181,7 @@ class Listener(ListenerState):
             sweep_at = clock.monotonic() + self._sweep_seconds
             while not self._stopping.is_set():
                 wake_at = self._yielded[0] if self._yielded else sweep_at
-                self._turn(selector, max(0.0, wake_at - clock.monotonic()))
+                self._poll_once(selector, max(0.0, wake_at - clock.monotonic()))
                 if self._yielded and clock.monotonic() >= self._yielded[0]:
                     self._listen_again(selector)
                 if clock.monotonic() >= sweep_at:
@@ -192,18 +192,18 @@ class Listener(ListenerState):
             if not self._yielded:
                 selector.unregister(self._socket)
             self._socket.close()
-            self._turn(selector, 0)
+            self._poll_once(selector, 0)
             for connection in (*self._parked, *self._closing):
                 connection.close()
 
-    def _turn(self, selector: selectors.BaseSelector, timeout_seconds: float) -> None:
+    def _poll_once(self, selector: selectors.BaseSelector, timeout_seconds: float) -> None:
         for key, _ in selector.select(timeout_seconds):
             connection = key.data
             if not isinstance(connection, Connection):
                 connection(selector)
             elif connection in self._closing:
                 if not connection.discard_input():
-                    self._forget(selector, connection)
+                    self._drop_connection(selector, connection)
             else:
                 selector.unregister(connection)
                 del self._parked[connection]
@@ -221,7 +221,7 @@ class Listener(ListenerState):
                 logger.exception("the system cannot start another thread")
         self.ready.put(connection)
 
-    def _forget(self, selector: selectors.BaseSelector, connection: Connection) -> None:
+    def _drop_connection(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.unregister(connection)
         self._parked.pop(connection, None)
         self._closing.discard(connection)
@@ -289,7 +289,7 @@ class Listener(ListenerState):
         """Close the connection that has been idle longest; return False if none is idle."""
         idle = next((c for c in self._parked if c.is_idle and not c.has_input()), None)
         if idle is not None:
-            self._forget(selector, idle)
+            self._drop_connection(selector, idle)
             self.open_count()
         return idle is not None
 
@@ -326,7 +326,7 @@ class Listener(ListenerState):
             self.ready.put(waiter)
         oldest = clock.monotonic() - self._config.limits.closing_seconds
         for connection in [c for c in self._closing if c.waits_since < oldest]:
-            self._forget(selector, connection)
+            self._drop_connection(selector, connection)
         for connection in [c for c in self._parked if c.is_overdue]:
             selector.unregister(connection)
             del self._parked[connection]

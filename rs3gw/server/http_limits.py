@@ -19,7 +19,7 @@ class ServerLimits:
         head_bytes_max: Request line and headers together.
         target_bytes_max: Request target.
         head_timeout_seconds: From the first byte of a request to the end of its headers.
-        progress_timeout_seconds: Longest pause while a body is received or an answer is sent.
+        progress_timeout_seconds: Longest pause while a body is received or a response is sent.
         body_rate_min: Minimum average rate of a body in bytes per second, after a grace period of
             `progress_timeout_seconds`; 0 for none.
         idle_timeout_seconds: How long an idle connection is kept.

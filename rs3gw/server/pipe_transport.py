@@ -26,7 +26,7 @@ BUSY_SECONDS = 0.02
 
 
 class Channel(virtual.Channel):
-    """The methods with a leading underscore are those that Kombu asks of a transport."""
+    """The methods with a leading underscore are those that Kombu requires of a transport."""
 
     do_restore = False
     from_transport_options = (*virtual.Channel.from_transport_options, "directory")

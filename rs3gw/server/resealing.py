@@ -180,7 +180,7 @@ def _reseal_rows(
                 if not is_done:
                     missed.append(pk)
         outcome.resealed += len(changes) - len(missed)
-        # Somebody else changed them meanwhile.
+        # These rows were changed concurrently.
         rows = list(_rows(column).filter(pk__in=missed))
 
 

@@ -1,6 +1,6 @@
 """The main process of `rs3gw serve`: it forks web processes and worker, and replaces dead ones.
 
-It has loaded the code and opened the ports, so a new process is there at once and shares most
+It has loaded the code and opened the ports, so a new process starts at once and shares most
 of its memory. Threads and database connections do not survive a fork, so the supervisor has none.
 """
 

@@ -161,7 +161,7 @@ class TlsChannel(Channel):
 
     def _handshake(self, tls: ssl.SSLObject) -> None:
         tls.do_handshake()
-        # Session tickets are in `_outgoing` now, and leave with the first answer.
+        # Session tickets are in `_outgoing` now, and leave with the first response.
         self.is_ready = self._may_notify_close = True
         self.environ = {"SSL_PROTOCOL": tls.version()}
         if self._context.verify_mode != ssl.CERT_NONE:

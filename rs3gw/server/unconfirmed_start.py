@@ -1,4 +1,4 @@
-"""Finds out at a start whether this node was restored or copied, and says so in the log."""
+"""Detects at startup whether this node was restored or copied, and logs it."""
 
 import logging
 from dataclasses import replace
@@ -31,7 +31,7 @@ def notice() -> None:
 
 
 def prepare() -> None:
-    """Do what an unconfirmed node needs before it serves; its ports are not open yet."""
+    """Prepare an unconfirmed node before it serves; its ports are not open yet."""
     notice()
     row = member_table.own_row()
     former_address = "" if row is None else str(row.address)
@@ -60,8 +60,8 @@ def _is_original_at(address: str) -> bool:
     That reveals a cloned machine, whose files look the same as before.
     """
     has_moved = address not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
-    is_asked = has_moved and bool(cluster_conf.first_key()) and not data_location.may_be_served()
-    return is_asked and readmission.occupant_of(address) == Occupant.ORIGINAL
+    can_probe = has_moved and bool(cluster_conf.first_key()) and not data_location.may_be_served()
+    return can_probe and readmission.occupant_of(address) == Occupant.ORIGINAL
 
 
 def _has_own_database() -> bool:

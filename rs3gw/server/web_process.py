@@ -126,16 +126,16 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     affinity = Affinity(number)
     while not signals.asked.wait(affinity.INTERVAL_SECONDS):
         if settings.RS3GW_HOME_CORE:
-            affinity.follow(sum(listener.answered_count for listener in server.listeners))
+            affinity.rebalance(sum(listener.answered_count for listener in server.listeners))
     if not supervisor.is_node_stopping():
         clock.sleep(SIGNAL_SECONDS_MAX)
     if supervisor.is_node_stopping():
-        retire(server, signals, tells_peers=number == 0)
+        retire(server, signals, notifies_peers=number == 0)
     else:
         server.stop(FINISH_SECONDS_MAX, signals.forced)
 
 
-def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True) -> None:
+def retire(server: HttpServer, signals: StopSignals, *, notifies_peers: bool = True) -> None:
     """Fail the readiness check, serve on until balancers and peers have noticed, then stop.
 
     A single node stops at once: no other node could serve its clients.
@@ -145,7 +145,7 @@ def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True
     if settings.RS3GW_CLUSTER_ENABLED:
         quiet_at = clock.monotonic() + settings.RS3GW_DRAIN_SECONDS
         try:
-            if tells_peers:
+            if notifies_peers:
                 joining.announce_stop()
         except (DatabaseError, Rs3gwError):
             logger.exception("cannot notify the other nodes that this one is stopping")

@@ -180,7 +180,7 @@ def main():
     affinity = Affinity(0)
     while True:
         time.sleep(affinity.INTERVAL_SECONDS)
-        affinity.follow(server.listeners[0].answered_count)
+        affinity.rebalance(server.listeners[0].answered_count)
 
 
 if __name__ == "__main__":

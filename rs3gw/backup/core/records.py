@@ -44,7 +44,7 @@ class _BodyDamaged(Exception):
 
 @dataclass(slots=True)
 class Totals:
-    """What a backup contains. `damaged` objects were damaged before and are left out."""
+    """The totals of a backup. `damaged` objects were damaged before and are left out."""
 
     rows: int = 0
     bodies: int = 0
@@ -60,13 +60,13 @@ class Consumer:
 
     manifest: Mapping[str, Any]
 
-    def take_manifest(self, manifest: Mapping[str, Any]) -> None:
+    def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
 
-    def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+    def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
         pass
 
-    def take_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
+    def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
         """Read an object to its end; if `chunks` raises, nothing of it may stay."""
         for _ in chunks:
             pass
@@ -117,7 +117,7 @@ class Writer:
 
 
 def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
-    """Read a backup to its end, and check it. Nothing counts before this returns.
+    """Read a backup to its end, and check it. Its data is unverified until this returns.
 
     Raises `BackupBroken` if it is damaged, cut off, or not a backup.
     """
@@ -127,7 +127,7 @@ def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     manifest = _object(payload) if kind == MANIFEST else {}
     if manifest.get("format") != FORMAT:
         raise BackupBroken("it has a format that this release does not know")
-    consumer.take_manifest(manifest)
+    consumer.on_manifest(manifest)
     before_end = digest.hexdigest()
     for kind, payload in records:
         if kind == END:
@@ -176,7 +176,7 @@ def _take_rows(payload: bytes, consumer: Consumer) -> int:
         raise BackupBroken("its rows are malformed")
     if any(not isinstance(row, list) or len(row) != len(columns) for row in rows):
         raise BackupBroken("it has rows that do not fit their columns")
-    consumer.take_rows(str(table), columns, rows)
+    consumer.on_rows(str(table), columns, rows)
     return len(rows)
 
 
@@ -205,7 +205,7 @@ def _take_body(
             raise BackupBroken(f"the body {sha256} does not match its hash")
 
     try:
-        consumer.take_body(sha256, chunks())
+        consumer.on_body(sha256, chunks())
     except _BodyDamaged:
         totals.damaged += 1
     else:

@@ -42,7 +42,7 @@ class Declaration:
     Attributes:
         name: Celery's name of the task. Messages, metrics and operators rely on it.
         schedule: Empty if only messages or other code start the task.
-        queue: None for work in a thread of its own, which is no Celery task.
+        queue: None for work in a dedicated thread, which is no Celery task.
         hangs_after_seconds: A longer run is reported as hanging. Python cannot end a thread.
         runs_unconfirmed: Whether it runs on a restored or copied node too. Such a task must delete
             nothing and change nothing on other servers.

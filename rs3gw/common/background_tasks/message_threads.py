@@ -23,7 +23,7 @@ _hanging: set[Future[Any]] = process_state.resettable(set())
 
 
 def run(task: Declaration, work: Callable[[], T]) -> T | None:
-    """Return the result of `work`, or None as soon as it hangs; it then goes on by itself."""
+    """Return the result of `work`, or None as soon as it hangs; it then keeps running."""
     future = _threads.submit(copy_context().run, _run_and_release, work)
     if wait([future], task.hangs_after_seconds).done:
         return future.result()

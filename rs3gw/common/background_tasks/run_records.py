@@ -88,7 +88,7 @@ def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | No
     """Run and record `work`; return None if the task may not run here or is running already.
 
     Args:
-        arguments: Tells runs apart that may overlap and fail independently, such as of two lanes.
+        arguments: Distinguishes runs that may overlap and fail independently, such as of two lanes.
     """
     may_run = task.runs_unconfirmed or confirmation.is_confirmed()
     with _changed:

@@ -32,7 +32,7 @@ RESPONSE_BYTES_MAX = 2**20
 
 
 class Role(StrEnum):
-    """What a process runs: scheduled tasks, or tasks that messages start."""
+    """The role of a process: it runs scheduled tasks, or tasks that messages start."""
 
     SCHEDULER = "scheduler"
     CONSUMER = "consumer"
@@ -81,7 +81,7 @@ class StatusSocket:
             self._listener.close()
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.settimeout(REOPEN_SECONDS)
-        # Renamed once it listens, so that no other process takes it for stale.
+        # Renamed once it listens, so that no other process removes it as stale.
         new = self._path.with_suffix(".new")
         with _address(new) as address:
             self._listener.bind(address)

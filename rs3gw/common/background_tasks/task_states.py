@@ -66,7 +66,9 @@ def is_scheduler_stopped(tasks: Sequence[TaskStatus]) -> bool:
 def status_of(
     task: Declaration, processes: Sequence[ProcessReport], now: datetime, *, is_confirmed: bool
 ) -> TaskStatus:
-    runs = _merge(task, [one.tasks[task.name] for one in processes if task.name in one.tasks])
+    runs = _merge(
+        task, [process.tasks[task.name] for process in processes if task.name in process.tasks]
+    )
     is_enabled = is_confirmed or task.runs_unconfirmed
 
     def moment(*ages: float | None) -> datetime | None:
@@ -92,20 +94,20 @@ def status_of(
 
 def _merge(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
     """Combine the runs of a task in several processes."""
-    ended = [one for one in reports if one.ended_seconds is not None]
-    last = min(ended, key=lambda one: one.ended_seconds or 0.0, default=RunReport())
-    failed = [one for one in reports if one.error]
-    last_failed = min(failed, key=lambda one: one.error_seconds or 0.0, default=RunReport())
-    running = [one.running_seconds for one in reports if one.running_seconds is not None]
+    ended = [report for report in reports if report.ended_seconds is not None]
+    last = min(ended, key=lambda report: report.ended_seconds or 0.0, default=RunReport())
+    failed = [report for report in reports if report.error]
+    last_failed = min(failed, key=lambda report: report.error_seconds or 0.0, default=RunReport())
+    running = [report.running_seconds for report in reports if report.running_seconds is not None]
     # All runs of a scheduled task do the same work, so a success anywhere ends its failures.
     has_recovered = bool(task.schedule) and not last.failures
     return RunReport(
-        idle_seconds=min((one.idle_seconds for one in reports), default=float("inf")),
+        idle_seconds=min((report.idle_seconds for report in reports), default=float("inf")),
         running_seconds=max(running, default=None),
         ended_seconds=last.ended_seconds,
         duration_seconds=last.duration_seconds,
-        runs=sum(one.runs for one in reports),
-        failures=0 if has_recovered else max((one.failures for one in reports), default=0),
+        runs=sum(report.runs for report in reports),
+        failures=0 if has_recovered else max((report.failures for report in reports), default=0),
         error=last_failed.error,
         error_seconds=last_failed.error_seconds,
     )
@@ -113,7 +115,7 @@ def _merge(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
 
 def _state(task: Declaration, runs: RunReport, processes: Sequence[ProcessReport]) -> TaskState:
     role = Role.SCHEDULER if task.schedule else Role.CONSUMER
-    uptimes = [one.uptime_seconds for one in processes if role in one.roles]
+    uptimes = [process.uptime_seconds for process in processes if role in process.roles]
     if (runs.running_seconds or 0.0) > task.hangs_after_seconds:
         return TaskState.HANGING
     if task.queue is not None and not uptimes:

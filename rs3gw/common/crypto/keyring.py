@@ -62,7 +62,7 @@ def unwrap(name: str, wrapped: str) -> bytes:
 
 
 def renew(name: str, wrapped: str) -> tuple[str, str]:
-    """Return what `wrap` returned, wrapped anew if only a former RS3GW_SECRET_KEY opens it.
+    """Return what `wrap` returned, rewrapped if only a former RS3GW_SECRET_KEY decrypts it.
 
     Raises:
         SealError: It was wrapped by a derived key, which this node does not have.
@@ -76,7 +76,7 @@ def renew(name: str, wrapped: str) -> tuple[str, str]:
 
 
 def _opened(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
-    """Return the data key that one of these keys opens, empty when none does."""
+    """Decrypt a data key with one of these keys; return b"" if none fits."""
     try:
         raw = base64.b64decode(wrapped, validate=True)
     except ValueError:

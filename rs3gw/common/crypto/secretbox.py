@@ -35,7 +35,7 @@ def seal(plaintext: bytes, *, purpose: str) -> str:
 
 
 def unseal(token: str, *, purpose: str) -> bytes:
-    """Open what `seal` made.
+    """Decrypt the result of `seal`.
 
     Raises:
         SealError: The text was changed, or sealed under another key or purpose.
@@ -52,7 +52,7 @@ def renew(token: str, *, purpose: str) -> str:
     """Seal a text again with the current RS3GW_SECRET_KEY, if a former one sealed it.
 
     Raises:
-        SealError: No secret of this node opens it.
+        SealError: No secret of this node decrypts it.
     """
     plaintext = unseal(token, purpose=purpose)
     try:
@@ -68,7 +68,7 @@ def seal_for_cluster(plaintext: bytes, *, purpose: str) -> str:
 
 
 def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
-    """Open what another node made with `seal_for_cluster`.
+    """Decrypt another node's result of `seal_for_cluster`.
 
     Raises:
         SealError: The text was changed, or the sender's cluster secret is not ours.
@@ -78,7 +78,7 @@ def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
 
 
 def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> bytes:
-    """Open what `seal_with` made with one of these secrets.
+    """Decrypt the result of `seal_with` with one of these secrets.
 
     Raises:
         SealError: The text was changed, or sealed with another secret.
@@ -101,7 +101,7 @@ def seal_with(master: str, plaintext: bytes, *, purpose: str) -> str:
 
 
 def unseal_with(master: str, token: str, *, purpose: str) -> bytes:
-    """Open what `seal_with` made; raise `SealError` for a changed text or another secret."""
+    """Decrypt the result of `seal_with`; raise `SealError` for a changed text or another secret."""
     try:
         raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
         cipher = AESGCM(derive_key(master, purpose))

@@ -1,1 +1,1 @@
-"""What a node reads from its environment, its machine and its data directory when it starts."""
+"""Startup configuration from a node's environment, machine and data directory."""

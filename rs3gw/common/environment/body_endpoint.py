@@ -15,7 +15,7 @@ class BodyEndpoint:
 
     Attributes:
         bucket: Name of the bucket, which exists.
-        prefix: What the names of all objects there begin with: "", or a path that ends in a slash.
+        prefix: The key prefix of all objects there: "", or a path that ends in a slash.
         url: `http(s)://host:port` of the endpoint; "" for that of AWS in its region.
         signing_region: Region name that goes into signatures.
     """

@@ -40,7 +40,7 @@ def _group_limit(name: str) -> list[int]:
 class Affinity:
     """Keeps the threads of a web process on one core while it answers many requests.
 
-    They take turns at Python's lock, which costs up to twice as much across cores. With few
+    They contend for the GIL, which costs up to twice as much across cores. With few
     requests the kernel places them, so that large bodies are hashed on all cores.
     """
 
@@ -52,7 +52,7 @@ class Affinity:
         self._own = [self._all[(_FIRST_CORE + process) % len(self._all)]]
         self._answered_count = 0
 
-    def follow(self, answered_count: int) -> None:
+    def rebalance(self, answered_count: int) -> None:
         """Call it every `INTERVAL_SECONDS` with the number of requests so far."""
         is_busy = answered_count - self._answered_count >= self.BUSY_REQUESTS
         self._answered_count = answered_count

@@ -19,7 +19,7 @@ PURPOSE = "cluster-secret"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grant:
-    """All that a node needs to be a member of a region.
+    """The secrets and settings that a node needs to be a member of a region.
 
     Attributes:
         cluster_id: Name of its cluster, which follows from region and secret.
@@ -75,7 +75,7 @@ def renew(data_dir: Path) -> None:
     """Seal the grant again after RS3GW_SECRET_KEY has changed.
 
     Raises:
-        SealError: No secret of this node opens it.
+        SealError: No secret of this node decrypts it.
     """
     given = load(data_dir)
     if given is None:
@@ -90,7 +90,7 @@ def load(data_dir: Path) -> Grant | None:
     """Return the stored grant; None if this node has not joined with a token.
 
     Raises:
-        SettingError: The file is there and cannot be read.
+        SettingError: The file exists and cannot be read.
     """
     path = data_dir / FILE_NAME
     try:

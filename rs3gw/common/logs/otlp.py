@@ -23,13 +23,13 @@ SPAN_BYTES = 8
 
 
 class _GivenIds(IdGenerator):
-    """Gives spans the ids that the log has."""
+    """Gives spans the same ids as the log."""
 
     def __init__(self) -> None:
         self._next = threading.local()
 
     def give(self, trace_id: str, span_id: str) -> None:
-        """Say which ids the next span of this thread gets."""
+        """Set the ids of this thread's next span."""
         self._next.trace_id = int(trace_id, 16)
         self._next.span_id = int(span_id or secrets.token_hex(SPAN_BYTES), 16)
 

@@ -115,5 +115,5 @@ def request_of(event_id: str) -> str:
 
 
 def end_of_event_id(text: str) -> str:
-    """Return how the event ids of a request end; "" for an invalid request id."""
+    """Return the suffix of a request's event ids; "" for an invalid request id."""
     return f"{text[:4]}-{text[4:]}".lower() if _REQUEST.fullmatch(text) else ""

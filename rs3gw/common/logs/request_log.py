@@ -20,7 +20,7 @@ class _Failures:
     def __init__(self) -> None:
         self._second = self._count = 0
 
-    def has_room(self) -> bool:
+    def try_acquire(self) -> bool:
         second = int(clock.monotonic())
         if second != self._second:
             self._second, self._count = second, 0
@@ -32,16 +32,16 @@ _failures = _Failures()
 
 
 def has_changes() -> bool:
-    """Return whether each change gets lines, and not only what fails."""
+    """Return whether all changes are logged, and not only failures."""
     return bool(settings.RS3GW_ACCESS_LOG != "errors")
 
 
 def is_wanted(status: int, *, is_change: bool) -> bool:
-    """Return whether a request gets a line."""
+    """Return whether to log a request."""
     if settings.RS3GW_ACCESS_LOG == "all":
         return True
     if status >= 500:
-        return _failures.has_room()
+        return _failures.try_acquire()
     return bool(is_change and settings.RS3GW_ACCESS_LOG != "errors")
 
 

@@ -1,6 +1,6 @@
 """Spans for OpenTelemetry, under the ids that the log has too.
 
-A span is made when its work is over, so nothing has to be carried along meanwhile. Unless
+A span is made when its work is over, so no context has to be passed along. Unless
 `OTEL_EXPORTER_OTLP_ENDPOINT` is set, nothing of OpenTelemetry is imported.
 """
 

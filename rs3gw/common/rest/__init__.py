@@ -1,1 +1,1 @@
-"""What all REST operations build on: access, parsers, errors, paging and OpenAPI."""
+"""The base of all REST operations: access, parsers, errors, paging and OpenAPI."""

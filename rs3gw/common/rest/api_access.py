@@ -1,4 +1,4 @@
-"""How a view of the REST API declares who may call it. `rs3gw.people.access` enforces it."""
+"""The permissions that a view of the REST API declares. `rs3gw.people.access` enforces them."""
 
 from dataclasses import dataclass
 

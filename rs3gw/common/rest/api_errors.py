@@ -45,15 +45,15 @@ def status_of(error: Rs3gwError) -> HTTPStatus:
 
 
 def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
-    """Return the answer to an error, None for an unexpected one."""
+    """Return the response to an error, None for an unexpected one."""
     if isinstance(error, Rs3gwError):
         code = "conflict" if error.code == "ClusterConflict" else error.code
         return Response({"code": code, "message": error.message}, status=status_of(error))
-    answer = exception_handler(error, dict(context))
-    if answer is None:
+    response = exception_handler(error, dict(context))
+    if response is None:
         return None
     if isinstance(error, exceptions.ValidationError):
-        answer.data = {
+        response.data = {
             "code": "Invalid",
             "message": "Some fields are invalid; see fields.",
             "fields": error.detail,
@@ -62,8 +62,8 @@ def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
         codes = error.get_codes()
         code = codes if isinstance(codes, str) else error.default_code
         message = f"{error.detail} {_NEXT_STEPS.get(code, '')}".strip()
-        answer.data = {"code": code, "message": message}
+        response.data = {"code": code, "message": message}
     else:
-        status = HTTPStatus(answer.status_code)
-        answer.data = {"code": status.name.lower(), "message": status.phrase}
-    return answer
+        status = HTTPStatus(response.status_code)
+        response.data = {"code": status.name.lower(), "message": status.phrase}
+    return response

@@ -1,4 +1,4 @@
-"""Describes a REST operation once: for validation, for the answer and for the OpenAPI document."""
+"""Describes a REST operation once: for validation, the response and the OpenAPI document."""
 
 import dataclasses
 import functools
@@ -80,7 +80,7 @@ def _body_of(request: Request) -> Any:
 
 
 def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Serializer]:
-    """Return a serializer for answers that has the fields of a dataclass.
+    """Return a serializer for responses that has the fields of a dataclass.
 
     A nested dataclass gets the serializer of an earlier call, or else one with its own name.
     """

@@ -21,7 +21,7 @@ _KINDS = {
 
 
 def with_values(data: Any, serializer: serializers.Serializer[Any]) -> Any:
-    """Return a body or query whose numbers and booleans are read; raise `ValidationError`."""
+    """Return a body or query with its numbers and booleans parsed; raise `ValidationError`."""
     if not isinstance(data, dict):
         return data
     result, is_form = data.copy(), isinstance(data, QueryDict)

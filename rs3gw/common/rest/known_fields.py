@@ -1,6 +1,6 @@
 """Refuses fields that an operation does not know, so that typing errors are noticed.
 
-The OpenAPI description says what an operation accepts. Fields of its answer are ignored, so that a
+The OpenAPI schema says what an operation accepts. Fields of its response are ignored, so that a
 client can send back what it received.
 """
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 CSRF_FIELD = "csrfmiddlewaretoken"
 
 
-# For each view and method: the serializer of its request, and the fields of its answer.
+# For each view and method: the serializer of its request, and the fields of its response.
 _Operation = tuple[Serializer[Any] | None, frozenset[str]]
 _operations: dict[tuple[type["APIView"], str], _Operation] = {}
 
@@ -37,10 +37,10 @@ def checked(body: Any, view: "APIView") -> Any:
     key = (type(view), name)
     if key not in _operations:
         _operations[key] = _operation_of(view, name)
-    serializer, answer_fields = _operations[key]
+    serializer, response_fields = _operations[key]
     if serializer is None or not isinstance(body, Mapping):
         return body
-    if problems := dict(_problems(body, serializer, answer_fields | {CSRF_FIELD})):
+    if problems := dict(_problems(body, serializer, response_fields | {CSRF_FIELD})):
         raise ValidationError(problems)
     values = with_values(body, serializer)
     return form_values(values, serializer) if isinstance(values, QueryDict) else values
@@ -52,9 +52,11 @@ def _operation_of(view: "APIView", name: str) -> _Operation:
     schema = kind()
     schema.view, schema.method = view, str(view.request.method)
     responses = schema.get_response_serializers()
-    answers = map(_serializer, responses.values() if isinstance(responses, dict) else [responses])
-    answer_fields = frozenset(str(name) for one in answers if one for name in one.fields)
-    return _serializer(schema.get_request_serializer()), answer_fields
+    serializers = map(
+        _serializer, responses.values() if isinstance(responses, dict) else [responses]
+    )
+    response_fields = frozenset(str(name) for one in serializers if one for name in one.fields)
+    return _serializer(schema.get_request_serializer()), response_fields
 
 
 def _serializer(described: Any) -> Serializer[Any] | None:

@@ -1,4 +1,4 @@
-"""Filters of lists, whose booleans take the same words as everywhere else."""
+"""Filters of lists, whose booleans accept the same values as everywhere else."""
 
 from typing import Any
 

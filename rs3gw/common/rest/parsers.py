@@ -14,7 +14,7 @@ from rs3gw.common.rest import known_fields
 from rs3gw.common.text_files import encoding_problem, text_of
 
 DEPTH_MAX = 40
-# What every database here can store.
+# The largest integer that every supported database can store.
 NUMBER_MAX = 2**63 - 1
 _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
 _TOO_DEEP = f"The JSON is nested deeper than {DEPTH_MAX} levels."

@@ -1,4 +1,4 @@
-"""Makes the OpenAPI description say that requests take `100 GiB` where answers have a number."""
+"""Makes the OpenAPI description say that requests take `100 GiB` where responses have a number."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -13,11 +13,11 @@ _PREFIX = "#/components/schemas/"
 def allow_text(result: Schema, **_: Any) -> Schema:
     """Let the sizes, rates and durations of requests be strings; a hook of drf-spectacular.
 
-    A component that answers use too stays as it is, and requests get a copy of it.
+    A component that responses use too stays as it is, and requests get a copy of it.
     """
     components = result["components"]["schemas"]
     operations = [one for methods in result["paths"].values() for one in methods.values()]
-    in_answers = set(_references([[one["responses"] for one in operations], components]))
+    in_responses = set(_references([[one["responses"] for one in operations], components]))
     for operation in operations:
         for parameter in operation.get("parameters", []):
             parameter["schema"] = _with_text(parameter["name"], parameter["schema"])
@@ -26,7 +26,7 @@ def allow_text(result: Schema, **_: Any) -> Schema:
             fields = components.get(name, {}).get("properties", {})
             widened = {key: _with_text(key, field) for key, field in fields.items()}
             if widened != fields:
-                own_name = f"{name}Request" if name in in_answers else name
+                own_name = f"{name}Request" if name in in_responses else name
                 components[own_name] = {**components[name], "properties": widened}
                 body["schema"] = {"$ref": _PREFIX + own_name}
     return result

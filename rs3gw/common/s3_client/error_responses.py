@@ -16,10 +16,10 @@ def status_of(error: ClientError) -> int:
 
 
 def is_absent(error: ClientError) -> bool:
-    """Return whether an object or one of its versions is not there."""
+    """Return whether an object or one of its versions does not exist."""
     return code_of(error) in ABSENT_CODES
 
 
 def is_upload_missing(error: ClientError) -> bool:
-    """Return whether a multipart upload is not there: it was completed or aborted."""
+    """Return whether a multipart upload is gone: it was completed or aborted."""
     return code_of(error) in NO_UPLOAD_CODES

@@ -84,7 +84,7 @@ class WriterLock:
         self.is_held = True
 
     def release(self) -> None:
-        """Give the lock back, if it is held."""
+        """Release the lock, if it is held."""
         if self.is_held and self._fd is not None:
             self.is_held = False
             fcntl.flock(self._fd, fcntl.LOCK_UN)
@@ -96,7 +96,7 @@ class WriterLock:
         self.release()
 
     def close(self) -> None:
-        """Give the lock back and close its file."""
+        """Release the lock and close its file."""
         self.release()
         if self._fd is not None:
             os.close(self._fd)
@@ -130,7 +130,7 @@ class LockingCursor(base.SQLiteCursorWrapper):
                 self.__class__ = _FetchedCursor
             return self
         finally:
-            # A bare BEGIN opened a transaction: commit or rollback gives the lock back.
+            # A bare BEGIN opened a transaction: commit or rollback releases the lock.
             if not self.connection.in_transaction:
                 lock.release()
 
@@ -138,7 +138,7 @@ class LockingCursor(base.SQLiteCursorWrapper):
 class _FetchedCursor(LockingCursor):
     """A `LockingCursor` from a write that returned rows until its next statement.
 
-    It is a class of its own so that all other rows are fetched without a call into Python.
+    It is a separate class so that all other rows are fetched without a call into Python.
     """
 
     def __next__(self) -> Any:
@@ -182,7 +182,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     @property
     def writer_lock(self) -> WriterLock | None:
-        """The lock of this connection; None for a database in memory, which nobody shares."""
+        """The lock of this connection; None for a database in memory, which is not shared."""
         name = str(self.settings_dict["NAME"])
         if self._writer_lock is None and not self.is_in_memory_db():
             self._writer_lock = WriterLock(f"{name}.lock")

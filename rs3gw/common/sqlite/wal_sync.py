@@ -1,7 +1,7 @@
 """Syncs SQLite's write-ahead log after a commit, so that the next commit need not wait for it.
 
 Other connections see such a commit before it is on the disk. So commits are numbered in a small
-file that all processes map, and whoever passes on what it has read first waits for the sync.
+file that all processes map, and a reader that passes data on first waits for the sync.
 """
 
 import fcntl

@@ -1,1 +1,1 @@
-"""What the admin pages of all packages build on."""
+"""The base of the admin pages of all packages."""

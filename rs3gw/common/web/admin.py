@@ -1,4 +1,4 @@
-"""What all admin pages share: badges, tables, read-only lists, and saving through services.
+"""Shared parts of admin pages: badges, tables, read-only lists, and saving through services.
 
 No page opens a transaction around a request: a service commits by itself and may then wait for
 other nodes, which must see its change.
@@ -127,7 +127,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
     show_facets = admin.ShowFacets.NEVER
     list_per_page = 50
     list_title = ""
-    # A browser's number box takes 1.000 for 1.
+    # A browser's number input reads 1.000 as 1.
     formfield_overrides = {
         kind: {"form_class": CountField, "widget": CountField.widget}
         for kind in (IntegerField, BigIntegerField)
@@ -164,7 +164,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
 
 
 class ReadOnlyModelAdmin(Rs3gwModelAdmin):
-    """Rows that nobody may add, change or delete in the admin."""
+    """Rows that cannot be added, changed or deleted in the admin."""
 
     paginator = CappedPaginator
 

@@ -11,7 +11,7 @@ class Button:
         page: Name of the admin page, such as `admin:link`, and `args` of its address.
         query: Query of a link, such as `?state=paused`.
         field: Name of the form field that a button sends, with `value`; "" for a link.
-        permission: What a user needs to see it; "" for nothing.
+        permission: The permission needed to see it; "" for none.
         url: Address of a link to another node, instead of `page`.
     """
 

@@ -21,7 +21,7 @@ _NAMES = ("for", "proto", "host")
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """What is known of a client.
+    """The address, scheme and host of a client.
 
     Attributes:
         address: Its address; "" when a proxy hides it.
@@ -67,7 +67,7 @@ def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
     )
 
 
-# Each logged request asks, and parsing an address is slow.
+# Each logged request calls this, and parsing an address is slow.
 @lru_cache(maxsize=128)
 def _direct(address: str, scheme: str, host: str) -> tuple[Address | None, Client]:
     peer = _address(address)
@@ -104,7 +104,7 @@ def _items(text: str) -> list[str]:
 
 
 def _pairs(hop: str) -> dict[str, str]:
-    """Return what one element of `Forwarded` says (RFC 7239), by lower-case name."""
+    """Return the parameters of one element of `Forwarded` (RFC 7239), by lower-case name."""
     pairs = (pair.partition("=") for pair in hop.split(";"))
     return {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs}
 

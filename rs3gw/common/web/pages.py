@@ -42,7 +42,7 @@ def respond(
 
     Args:
         template: It extends `console/page.html`.
-        live: Names of parts: `lag` is the template `_lag.html` beside the page's own, and stands
+        live: Names of parts: `lag` is the template `_lag.html` beside the page's own, and appears
             in the page in an element with `data-fragment="lag"`.
     """
     if live and "live" in request.GET:

@@ -62,8 +62,8 @@ def _write_programs(programs: Path) -> None:
 def _settings(state: State, node: Node, token_file: Path) -> str:
     """Return the settings for management commands and for commands that use REST."""
     if not token_file.exists():
-        answer = call(state, node, "POST", "/api/tokens/", {"name": "demo shell"})
-        write_durably(token_file, answer.json()["token"])
+        response = call(state, node, "POST", "/api/tokens/", {"name": "demo shell"})
+        write_durably(token_file, response.json()["token"])
     values = node["env"] | {"RS3GW_URL": node["s3_url"], "RS3GW_TOKEN_FILE": token_file}
     if state.get("ca_file"):
         values["SSL_CERT_FILE"] = state["ca_file"]

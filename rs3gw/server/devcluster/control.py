@@ -203,7 +203,7 @@ def _see_each_other(state: State, region: str) -> bool:
         try:
             listed = call(state, node, "GET", "/api/cluster/nodes").json()["nodes"]
         except requests.RequestException as error:
-            # Once somebody has changed the admin's password, we cannot ask any more.
+            # Once the admin's password was changed, this check is impossible.
             return error.response is not None and error.response.status_code == 401
         active = {peer["node_id"] for peer in listed if peer["state"] == "active"}
         if any(peer["node_id"] not in active for peer in running):

@@ -36,32 +36,32 @@ def configure(state: State) -> None:
         node["env"] = SETTINGS | node["env"] | {"RS3GW_REPLICATION_FACTOR": str(copies)}
 
 
-def prepare(state: State, directory: Path, say: Callable[[str], None]) -> None:
+def prepare(state: State, directory: Path, report: Callable[[str], None]) -> None:
     """Create the samples once, write the scripts for shells, and wait until all nodes agree."""
     is_new = not state.get("has_samples")
     try:
         if is_new:
-            say("Creating sample buckets, a user and replication rules ...")
+            report("Creating sample buckets, a user and replication rules ...")
             samples.create(state)
             state["has_samples"] = True
         activation.write(state, directory)
     except (requests.RequestException, BotoCoreError, ClientError) as error:
-        answer = getattr(getattr(error, "response", None), "text", "")[:ERROR_CHARS_MAX]
+        response = getattr(getattr(error, "response", None), "text", "")[:ERROR_CHARS_MAX]
         raise DevClusterError(
-            f"the samples cannot be created: {error} {answer}\n"
+            f"the samples cannot be created: {error} {response}\n"
             f"Try again, or delete {directory} to start with empty nodes."
         ) from None
     finally:
         save(directory, state)
-    say("Checking that all nodes and regions have the same data ...")
+    report("Checking that all nodes and regions have the same data ...")
     if not _compare(state, FIRST_SYNC_SECONDS if is_new else LATER_SYNC_SECONDS):
-        say("That is not confirmed yet; `rs3gw sync` shows what is missing.")
+        report("That is not confirmed yet; `rs3gw sync` shows what is missing.")
 
 
 def _compare(state: State, seconds: float) -> bool:
     """Compare the nodes of each region; return whether all links are in sync within the time.
 
-    Regions are compared without being asked.
+    Regions are compared automatically.
     """
     deadline = clock.monotonic() + seconds
     sizes = Counter(node["region"] for node in state["nodes"])

@@ -69,7 +69,7 @@ def _find() -> Path | None:
     if any(os.access(path, os.F_OK) for path in (home / "data", SYSTEMD_SETTINGS.parent)):
         return None
     for directory in (home / DIRECTORY_OF_MAKE, Path(DIRECTORY)):
-        # Settings can name code to run, so those of other users are not used unasked.
+        # Settings can name code to run, so those of other users are not used implicitly.
         with contextlib.suppress(OSError):
             if (directory / FIRST_NODE).stat().st_uid == os.geteuid():
                 return directory / FIRST_NODE

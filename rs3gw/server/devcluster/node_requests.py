@@ -14,7 +14,7 @@ TIMEOUT_SECONDS = 60
 def call(
     cluster: State, node: Node, method: str, path: str, body: object = None
 ) -> requests.Response:
-    """Call a node's REST API and return its answer.
+    """Call a node's REST API and return its response.
 
     It uses a token, cached in `node`: checking a password takes up to a second of processor time,
     and callers poll.
@@ -22,13 +22,13 @@ def call(
     Raises:
         requests.RequestException: The node does not answer, or answers with an error.
     """
-    answer = _send(cluster, node, method, path, body)
-    if answer.status_code == requests.codes.unauthorized:
+    response = _send(cluster, node, method, path, body)
+    if response.status_code == requests.codes.unauthorized:
         # There is no token yet, or the node has lost its database.
         _log_in(cluster, node)
-        answer = _send(cluster, node, method, path, body)
-    answer.raise_for_status()
-    return answer
+        response = _send(cluster, node, method, path, body)
+    response.raise_for_status()
+    return response
 
 
 def s3_client(
@@ -84,6 +84,6 @@ def _log_in(cluster: State, node: Node) -> None:
         "lifetime_days": 1,
     }
     node["token"] = ""
-    answer = _send(cluster, node, "POST", "/api/token/", body)
-    answer.raise_for_status()
-    node["token"] = answer.json()["token"]
+    response = _send(cluster, node, "POST", "/api/token/", body)
+    response.raise_for_status()
+    node["token"] = response.json()["token"]

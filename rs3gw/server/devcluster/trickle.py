@@ -44,7 +44,7 @@ def running(state: State) -> Iterator[None]:
 def _write_until(stop: threading.Event, bucket: str, clients: Sequence[Any]) -> None:
     rng, usable = random.Random(), clients
     for number in itertools.count():
-        # Nodes that refused are asked again only now and then, because they log each refusal.
+        # Nodes that refused are retried only now and then, because they log each refusal.
         is_retry_due = number % RETRY_EVERY_WRITES == 0 or not usable
         usable = write_one(clients if is_retry_due else usable, bucket, number, rng)
         if stop.wait(INTERVAL_SECONDS * rng.uniform(0.5, 1.5)):

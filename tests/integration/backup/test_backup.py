@@ -201,4 +201,4 @@ def test_backup_file_is_created_atomically(node, tmp_path, monkeypatch):
 
 def test_invalid_value_is_reported_as_damage(db):
     with pytest.raises(BackupBroken, match="is invalid"):
-        tables.Loader(has_bodies=False).take("auth.group", ["id", "name"], [["x", "ops"]])
+        tables.Loader(has_bodies=False).insert_rows("auth.group", ["id", "name"], [["x", "ops"]])

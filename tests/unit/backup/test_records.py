@@ -15,13 +15,13 @@ class RecordCollector:
     def __init__(self):
         self.rows, self.bodies = [], {}
 
-    def take_manifest(self, manifest):
+    def on_manifest(self, manifest):
         pass
 
-    def take_rows(self, table, columns, rows):
+    def on_rows(self, table, columns, rows):
         self.rows += rows
 
-    def take_body(self, sha256, chunks):
+    def on_body(self, sha256, chunks):
         self.bodies[sha256] = b"".join(chunks)
 
 

@@ -79,13 +79,13 @@ def pass_time(beat, clocks, seconds):
     for _ in range(seconds):
         clocks.wall_seconds += 1.0
         clocks.steady_seconds += 1.0
-        beat.turn()
+        beat.start_due()
 
 
 def test_ticks_come_as_scheduled(beat, clocks, runs):
     pass_time(beat, clocks, 50)
     assert len(runs) == 10
-    assert beat.turn() == INTERVAL_SECONDS
+    assert beat.start_due() == INTERVAL_SECONDS
 
 
 @pytest.mark.parametrize("step_seconds", [-3600, 3600, -86_400])
@@ -98,8 +98,8 @@ def test_ticks_continue_when_wall_clock_jumps(beat, clocks, runs, step_seconds):
 
 def test_missed_ticks_are_skipped(beat, clocks, runs):
     clocks.steady_seconds += 3600
-    beat.turn()
-    beat.turn()
+    beat.start_due()
+    beat.start_due()
     assert len(runs) == 1
 
 

@@ -41,16 +41,18 @@ class Command(ReportCommand):
             "--without-moved", action="store_true", help="leave out objects in storage classes"
         )
         verify = actions.add_parser("verify", help="check a whole backup")
-        look = actions.add_parser("open", help="serve a backup from a temporary folder")
-        look.add_argument("--port", type=int, default=0, help="on 127.0.0.1; by default a free one")
-        look.add_argument("--dir", default="", help="where to make the temporary folder")
+        open_action = actions.add_parser("open", help="serve a backup from a temporary folder")
+        open_action.add_argument(
+            "--port", type=int, default=0, help="on 127.0.0.1; by default a free one"
+        )
+        open_action.add_argument("--dir", default="", help="where to make the temporary folder")
         restore = actions.add_parser("restore", help="restore this node from a backup")
         restore.add_argument("--replace", action="store_true", help="replace the data of this node")
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
-        for action in (verify, look, restore, secrets):
+        for action in (verify, open_action, restore, secrets):
             action.add_argument("file", help="the backup; - for the standard input")
-        for action in (create, verify, look, restore, secrets):
+        for action in (create, verify, open_action, restore, secrets):
             action.add_argument("--key-file", default="")
             action.add_argument("--passphrase-file", default="")
             add_json(action)

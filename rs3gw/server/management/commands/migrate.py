@@ -1,4 +1,4 @@
-"""`rs3gw migrate`: Django's command, with a short way for an empty SQLite database."""
+"""`rs3gw migrate`: Django's command, with a shortcut for an empty SQLite database."""
 
 from typing import Any
 
