@@ -6,7 +6,7 @@ from django.conf import settings
 
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Left
+from replication.core.rules import OnDeselect
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import bandwidth_limits
@@ -52,7 +52,7 @@ class AdvancedReplicationManager:
         for destination in config.destination_regions:
             if refusal := destinations.refusal(destination.id, bucket):
                 raise ControlError(refusal)
-        _resolve_conflicts(bucket, config, author)
+        _set_conflict_resolution(bucket, config, author)
         rules = []
         for destination in config.destination_regions:
             region = ReplicationRegion.objects.filter(name=destination.id).first()
@@ -76,7 +76,7 @@ class AdvancedReplicationManager:
                     compression=config.compression,
                     encryption=config.encryption,
                     filter=config.filter or ReplicationFilter(),
-                    left=Left.KEEP,
+                    left=OnDeselect.KEEP,
                     author=author,
                 )
             )
@@ -97,7 +97,7 @@ class AdvancedReplicationManager:
         return NodeBandwidth()
 
 
-def _resolve_conflicts(name: str, config: BucketReplicationConfig, author: str) -> None:
+def _set_conflict_resolution(name: str, config: BucketReplicationConfig, author: str) -> None:
     """Set the conflict resolution of a bucket; one that does not exist yet gets the default."""
     kind, resolver = config.conflict_resolution, config.conflict_resolver
     bucket = find_bucket(name)

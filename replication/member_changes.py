@@ -20,13 +20,13 @@ def on_state_changed(node_id: str, new: str) -> None:
     eviction.note_removal(node_id)
     lanes.ensure_lanes()
     if new == NodeState.ACTIVE:
-        link_breakers.member_returned(node_id)
+        link_breakers.on_member_recovered(node_id)
         lanes.wake_lanes(node_id)
         if node_id == identity.load().node_id:
             # It may have a new disk without any bodies.
             request_round()
     elif new == NodeState.FAILED:
-        link_breakers.member_failed(node_id)
+        link_breakers.on_member_failed(node_id)
 
 
 def frontiers_for_gossip() -> dict[str, int]:

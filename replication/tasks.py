@@ -25,13 +25,13 @@ TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 @background_task(TASK_DRAIN_LANE, queue=Queue.REPLICATE, copies_max=2)
 def drain_lane(*, lane_id: int, **_: object) -> None:
     """Send the waiting changes of a lane to its node or region."""
-    drain.drain(lane_id, stays=True)
+    drain.drain(lane_id, linger=True)
 
 
 @background_task(TASK_CARRY, queue=Queue.CARRY, hangs_after_seconds=6 * 3600)
 def send_stream(*, lane_id: int, stream: str, **_: object) -> None:
     """Send large objects, and changes that a bandwidth limit delays."""
-    if large_transfers.carry(lane_id, stream):
+    if large_transfers.send_stream(lane_id, stream):
         large_transfers.wake_streams([(lane_id, stream)])
 
 
@@ -65,7 +65,7 @@ def _start_lanes() -> bool:
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5
         )
     # As many streams as there are threads; a random choice gives each of them its turn.
-    waiting = large_transfers.due()
+    waiting = large_transfers.due_streams()
     count = min(len(waiting), settings.RS3GW_CARRY_THREADS)
     large_transfers.wake_streams(random.Random().sample(waiting, count))
     return True
@@ -90,7 +90,7 @@ def rejoin(**_: object) -> None:
 @background_task("replication.tasks.finish_uploads", Every(TRIM_SECONDS, "finish-uploads"))
 def finish_uploads(**_: object) -> None:
     """Replicate completed multipart uploads, and delete those that ended on another node."""
-    run_steps(multipart_uploads.settle, multipart_uploads.drop_stale)
+    run_steps(multipart_uploads.replicate_completed_uploads, multipart_uploads.delete_stale_uploads)
 
 
 @background_task(

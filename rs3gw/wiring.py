@@ -23,7 +23,7 @@ from cluster.services import (
 from replication import member_changes
 from replication.core.rules import Rule
 from replication.jobs import job_registers
-from replication.jobs.turns import Kind, kinds
+from replication.jobs.turns import JobHandler, kinds
 from replication.log import moved_bodies, notification_hooks, region_hooks, registers
 from replication.log.receiving import applier, backfill
 from replication.log.sending import drain, lane_routes
@@ -82,7 +82,7 @@ def _connect_membership() -> None:
     hooks.may_shrink.connect(gaps.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(
-        [drain.finish_members, gaps.hand_over, leave_handover.copy_out, queue_sync.hand_over]
+        [drain.flush_member_lanes, gaps.hand_over, leave_handover.copy_out, queue_sync.hand_over]
     )
     transport.refused_as_removed.connect(removal.notice_refusal)
 
@@ -99,7 +99,7 @@ def _connect_gossip() -> None:
             member_changes.save_frontiers_from_gossip,
         ),
         "regions": (version_status.for_gossip, version_status.save_from_gossip),
-        "links": (link_reports.for_gossip, link_reports.save_from_gossip),
+        "links": (link_reports.gossip_report, link_reports.save_from_gossip),
         "stability": (eviction.for_gossip, eviction.save_from_gossip),
         last_use.SECTION: (last_use.for_gossip, last_use.save_from_gossip),
     }
@@ -114,14 +114,14 @@ def _connect_peer_secrets() -> None:
 
 def _connect_log() -> None:
     """Connect the log with the regions and the repairs above it."""
-    region_hooks.with_shared_settings.connect(pairing_keys.sharing_regions)
-    region_hooks.shared_events.connect(pairing_keys.shared_events)
-    region_hooks.copy_again.connect(partial(resync, author=""))
+    region_hooks.regions_sharing_settings.connect(pairing_keys.sharing_regions)
+    region_hooks.shared_event_filter.connect(pairing_keys.shared_events)
+    region_hooks.start_resync.connect(partial(resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.gate.connect(Gate)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
-    member_progress.why_tombstones_stay.connect(comparison_jobs.why_tombstones_stay)
+    member_progress.tombstone_retention_reason.connect(comparison_jobs.why_tombstones_stay)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
 
 
@@ -163,20 +163,20 @@ def _define_registers() -> None:
 
 
 def _define_jobs() -> None:
-    copying = Kind(work=with_connection(copy_or_compare), check=require_rule)
-    region_jobs: dict[str, Kind] = {
+    copying = JobHandler(work=with_connection(copy_or_compare), check=require_rule)
+    region_jobs: dict[str, JobHandler] = {
         CopyKind.BACKFILL: copying,
         CopyKind.RESYNC: copying,
         CopyKind.VERIFY: copying,
-        CopyKind.LEAVE: Kind(
+        CopyKind.LEAVE: JobHandler(
             work=with_connection(copy_removal.remove_copies),
             started_by='Edit the rule with "left": "remove"; that starts such a job.',
         ),
-        CopyKind.OBJECT: Kind(
+        CopyKind.OBJECT: JobHandler(
             work=with_connection(single_object.copy_object),
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
-        CopyKind.IMPORT: Kind(
+        CopyKind.IMPORT: JobHandler(
             work=import_jobs.run_import,
             is_due=import_jobs.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
@@ -186,14 +186,14 @@ def _define_jobs() -> None:
         CopyKind.MOVE: bulk_jobs.kind(moving.move_objects, "move"),
         CopyKind.DELETE: bulk_jobs.kind(moving.delete_objects, "delete-objects"),
     }
-    node_jobs: dict[str, Kind] = {
-        JobKind.AUDIT: Kind(work=body_checks.check_all),
-        JobKind.REBUILD: Kind(work=body_checks.check_all),
-        JobKind.REPAIR: Kind(work=body_checks.fetch_known_missing),
-        JobKind.DRAIN: Kind(work=leave_handover.copy_bodies_out),
-        JobKind.SCRUB: Kind(work=scrub.read_all),
-        JobKind.TIERS: Kind(work=tier_job.work),
-        Comparison.kind: Kind(work=comparison_jobs.compare, ends_on_error=True),
+    node_jobs: dict[str, JobHandler] = {
+        JobKind.AUDIT: JobHandler(work=body_checks.check_all),
+        JobKind.REBUILD: JobHandler(work=body_checks.check_all),
+        JobKind.REPAIR: JobHandler(work=body_checks.fetch_known_missing),
+        JobKind.DRAIN: JobHandler(work=leave_handover.copy_bodies_out),
+        JobKind.SCRUB: JobHandler(work=scrub.read_all),
+        JobKind.TIERS: JobHandler(work=tier_job.work),
+        Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }
     kinds.update(region_jobs | node_jobs)
 

@@ -24,7 +24,7 @@ NOT_RESET = {
         catch_up._watch channel.buffers database._observer database._own
         feature_detection._detection_locks file_sums._buffer peer_threads.threads
         postgresql_session._configured process_metrics._wakers quorum_writes.pusher spans.exporter
-        status_socket._own_socket worker_wakeup.doorbell
+        status_socket._own_socket worker_wakeup.notifier
     """,
     "work in progress, which removes its own entry": """
         delivery._turns lanes._in_use large_transfers._sending link_breakers._probing

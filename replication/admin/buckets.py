@@ -53,7 +53,7 @@ class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
         return name
 
 
-class ServedFilter(admin.SimpleListFilter):
+class BucketStateFilter(admin.SimpleListFilter):
     """Hides deleted buckets by default."""
 
     title = "state"
@@ -75,7 +75,7 @@ class ServedFilter(admin.SimpleListFilter):
         yield from others
 
 
-def _page_of(bucket: Bucket, page: str) -> str:
+def _bucket_page_url(bucket: Bucket, page: str) -> str:
     return f"{reverse(f'admin:{page}')}?{urlencode({'bucket': bucket.name})}"
 
 
@@ -85,7 +85,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     action_form = BackpressureForm
     actions = ["set_backpressure"]
     list_display = ["name", "status", "owner", "region", "created_at", "contents"]
-    list_filter = [ServedFilter]
+    list_filter = [BucketStateFilter]
     search_fields = ["name", "owner"]
     search_help_text = "Search by name or owner"
     fields = ["name", "owner"]
@@ -104,7 +104,9 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         if bucket.state not in selectors.SERVED_STATES:
             return "–"
         links = '<a href="{}">Objects</a> · <a href="{}">Settings</a>'
-        return format_html(links, _page_of(bucket, "browse"), _page_of(bucket, "bucket-settings"))
+        return format_html(
+            links, _bucket_page_url(bucket, "browse"), _bucket_page_url(bucket, "bucket-settings")
+        )
 
     def change_view(
         self,
@@ -123,7 +125,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
             raise PermissionDenied
         if is_post:
             messages.warning(request, "Not saved: the form has moved. Make your change here.")
-        page = _page_of(bucket, "bucket-settings")
+        page = _bucket_page_url(bucket, "bucket-settings")
         return HttpResponseRedirect(f"{page}&rollout=1#tab-replication")
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
@@ -150,7 +152,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
 
     def response_post_save_add(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
         """Open the file browser of the new bucket."""
-        return HttpResponseRedirect(_page_of(obj, "browse"))
+        return HttpResponseRedirect(_bucket_page_url(obj, "browse"))
 
     def delete_view(
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
@@ -158,7 +160,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         """Ask for confirmation; offer to empty a bucket that has objects."""
         bucket = self.get_object(request, object_id)
         if request.method == "GET" and bucket and not selectors.is_bucket_empty(bucket):
-            return HttpResponseRedirect(_page_of(bucket, "empty-bucket") + "&delete=1")
+            return HttpResponseRedirect(_bucket_page_url(bucket, "empty-bucket") + "&delete=1")
         regions = [] if bucket is None else regions_by_bucket().get(bucket.name, [])
         context = {"copies_in": regions, **(extra_context or {})}
         return super().delete_view(request, object_id, context)

@@ -14,11 +14,11 @@ from django.views.decorators.http import require_POST
 
 from replication.core.events import EventKind
 from replication.core.failure_causes import Page
-from replication.core.own_region import why_it_stays
+from replication.core.own_region import local_only_reason
 from replication.log.sending import operator_actions
 from replication.log.status import failures, recent_events
 from replication.log.status.failures import Failure
-from replication.log.status.recent_events import Wanted
+from replication.log.status.recent_events import LogFilter
 from replication.models import Delivery
 from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
@@ -71,18 +71,18 @@ class LogForm(forms.Form):
 def events_page(request: HttpRequest) -> HttpResponse:
     """Show failures grouped by cause, the changes that failed for one cause, or the log."""
     if "log" in request.GET:
-        return _log(request)
+        return _log_page(request)
     if "cause" in request.GET or "delivery" in request.GET:
-        return _changes(request)
+        return _failed_changes_page(request)
     groups = []
     for failure in failures.failures():
         query = urlencode({name: getattr(failure, name) for name in GROUP_FIELDS})
-        groups.append({"failure": failure, "page": _page_of(failure), "query": query})
+        groups.append({"failure": failure, "page": _fix_link(failure), "query": query})
     context = {"title": "Events", "groups": groups, "view": "failures"}
     return respond(request, "replication/events.html", context, live=("failures",))
 
 
-def _page_of(failure: Failure) -> dict[str, str]:
+def _fix_link(failure: Failure) -> dict[str, str]:
     """Return a link to the page where the operator can fix the cause."""
     place = failure.advice.page
     label, name = PAGES[failure.kind if place is Page.DESTINATION else place]
@@ -90,7 +90,7 @@ def _page_of(failure: Failure) -> dict[str, str]:
     return {"label": label, "url": f"{reverse(name)}?{urlencode(search)}".rstrip("?")}
 
 
-def _changes(request: HttpRequest) -> HttpResponse:
+def _failed_changes_page(request: HttpRequest) -> HttpResponse:
     form = GroupForm(request.GET)
     asked = form.cleaned_data if form.is_valid() else {}
     if asked.get("delivery"):
@@ -99,78 +99,80 @@ def _changes(request: HttpRequest) -> HttpResponse:
         names = (*GROUP_FIELDS, "bucket")
         rows = failures.deliveries(**{name: asked.get(name, "") for name in names})
     shown = list(rows.select_related("lane", "event")[:PAGE_ROWS])
-    failure = failures.of_delivery(shown[0]) if shown else None
+    failure = failures.failure_from_delivery(shown[0]) if shown else None
     context = {
         "title": "Changes that do not arrive",
         "asked": asked,
         "rows": shown,
         "count": rows.count() if shown else 0,
-        "buckets": failures.buckets_of(rows) if shown else [],
+        "buckets": failures.counts_by_bucket(rows) if shown else [],
         "failure": failure,
-        "page": _page_of(failure) if failure else None,
+        "page": _fix_link(failure) if failure else None,
         "view": "changes",
     }
     return respond(request, "replication/changes.html", context)
 
 
-def _log(request: HttpRequest) -> HttpResponse:
+def _log_page(request: HttpRequest) -> HttpResponse:
     form = LogForm(request.GET)
     asked = form.cleaned_data if form.is_valid() else {}
-    wanted = Wanted(**{name: value for name, value in asked.items() if value})
-    result = recent_events.read(wanted)
+    wanted = LogFilter(**{name: value for name, value in asked.items() if value})
+    result = recent_events.read_page(wanted)
     given = {name: value for name, value in asked.items() if value and name != "before"}
     context = {
         "title": "Events",
         "view": "log",
         "wanted": wanted,
         "filters": [
-            _filter("Bucket", "bucket", [b.name for b in list_buckets()[:BUCKETS_MAX]], given),
-            _filter("Kind", "kind", [kind.value for kind in EventKind], given),
-            _filter("Written on", "node", recent_events.writers(), given),
+            _dropdown_filter(
+                "Bucket", "bucket", [b.name for b in list_buckets()[:BUCKETS_MAX]], given
+            ),
+            _dropdown_filter("Kind", "kind", [kind.value for kind in EventKind], given),
+            _dropdown_filter("Written on", "node", recent_events.recent_origin_nodes(), given),
         ],
         "changes": [
             {
                 "event": change.event,
                 "what": KINDS[change.event.kind],
                 "state": STATES[change.state],
-                "why_not_sent": why_it_stays(change.event.kind, change.event.payload),
+                "why_not_sent": local_only_reason(change.event.kind, change.event.payload),
             }
             for change in result.changes
         ],
-        "older": _query(given | {"before": result.before}) if result.before else "",
-        "looked_through": recent_events.LOOKED_THROUGH_ROWS if wanted.is_bounded else 0,
+        "older": _query_string(given | {"before": result.before}) if result.before else "",
+        "looked_through": recent_events.SCAN_ROWS_MAX if wanted.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)
 
 
-def _filter(
+def _dropdown_filter(
     title: str, name: str, choices: list[str], given: Mapping[str, Any]
 ) -> dict[str, object]:
     """Return a drop-down filter whose choices keep the other filters."""
     others = {key: value for key, value in given.items() if key != name}
     chosen = given.get(name, "")
-    shown = [("All", _query(others), not chosen)]
+    shown = [("All", _query_string(others), not chosen)]
     for choice in choices:
         label = KINDS[choice] if name == "kind" else choice
-        shown.append((label, _query(others | {name: choice}), choice == chosen))
+        shown.append((label, _query_string(others | {name: choice}), choice == chosen))
     label = KINDS.get(chosen, chosen) if name == "kind" else chosen
     return {"title": title, "choices": shown, "chosen": label}
 
 
-def _query(values: Mapping[str, Any]) -> str:
+def _query_string(values: Mapping[str, Any]) -> str:
     return f"?{urlencode({'log': 1, **values})}"
 
 
 @page("events/settle/", "events-settle")
 @require_POST
-def settle(request: HttpRequest) -> HttpResponse:
+def retry_or_skip_failures(request: HttpRequest) -> HttpResponse:
     """Try again or give up all changes that failed for one reason, or one of them."""
     if not request.user.has_perm("replication.change_delivery"):
         raise PermissionDenied
     form = GroupForm(request.GET.dict() | request.POST.dict())
     try:
         if form.is_valid():
-            _settle(request, form.cleaned_data)
+            _retry_or_skip(request, form.cleaned_data)
         else:
             messages.error(request, "Choose changes from the list.")
     except Rs3gwError as error:
@@ -178,7 +180,7 @@ def settle(request: HttpRequest) -> HttpResponse:
     return redirect("admin:events")
 
 
-def _settle(request: HttpRequest, data: dict[str, Any]) -> None:
+def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
     delivery, reason = data.pop("delivery"), data.pop("reason")
     if "retry" in request.POST:
         if delivery:
@@ -192,7 +194,7 @@ def _settle(request: HttpRequest, data: dict[str, Any]) -> None:
     author = request.user.get_username()
     del data["state"]
     if delivery:
-        count = operator_actions.skip_one(delivery, reason=reason, author=author)
+        count = operator_actions.skip_delivery(delivery, reason=reason, author=author)
     else:
         count = operator_actions.skip_failures(**data, reason=reason, author=author)
     messages.success(request, f"Changes given up: {count:,}. The destination will not get them.")

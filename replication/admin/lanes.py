@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from replication.core.own_region import why_it_stays
+from replication.core.own_region import local_only_reason
 from replication.log.sending import operator_actions
 from replication.log.status import selectors
 from replication.models import (
@@ -186,7 +186,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
                 messages.error(request, error.message)
 
 
-class SettleForm(ActionForm):
+class SkipReasonForm(ActionForm):
     """The action form of deliveries, with a field for the reason of a skip."""
 
     reason = forms.CharField(required=False, max_length=200, label="Reason for skipping:")
@@ -208,7 +208,7 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
     search_fields = ["event__key", "event__bucket", "reason"]
     search_help_text = "Search by key, bucket or reason"
     ordering = ["-pk"]
-    action_form = SettleForm
+    action_form = SkipReasonForm
     actions = ["retry", "skip"]
     fields = [
         "event_link",
@@ -340,16 +340,19 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
     def destinations(self, event: ReplicationEventRecord) -> SafeString:
         settled = {row.lane_id: row for row in Delivery.objects.filter(event=event)}
         lanes = Lane.objects.filter(shard=event.shard)
-        rows = [(lane.destination, *_stage(event, lane, settled.get(lane.pk))) for lane in lanes]
+        rows = [
+            (lane.destination, *_delivery_status(event, lane, settled.get(lane.pk)))
+            for lane in lanes
+        ]
         return table(["To", "State", "Why"], rows, "No other node or region needs this change.")
 
 
-def _stage(
+def _delivery_status(
     event: ReplicationEventRecord, lane: Lane, delivery: Delivery | None
 ) -> tuple[SafeString, str]:
     if delivery is not None:
         return state_badge(delivery, "state", DELIVERY_TONES), delivery.why
-    why = why_it_stays(event.kind, event.payload)
+    why = local_only_reason(event.kind, event.payload)
     if why and lane.destination_kind == DestinationKind.REGION:
         return badge("Not sent", "off"), why
     if lane.cursor >= event.position:

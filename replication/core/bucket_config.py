@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from replication.core.conflict import ConflictResolution
 from replication.core.filters import ReplicationFilter
-from replication.core.region import ReplicationRegion, route_order
+from replication.core.region import ReplicationRegion, by_priority
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,7 +28,7 @@ class BucketReplicationConfig:
 
     def __post_init__(self) -> None:
         """Check the destinations, and order them by priority."""
-        ordered = tuple(route_order(self.destination_regions))
+        ordered = tuple(by_priority(self.destination_regions))
         names = [region.id for region in ordered]
         if not names or len(set(names)) != len(names):
             raise ValueError("name at least one destination region, and name each only once")

@@ -156,12 +156,14 @@ def compare(
         items = list(group)
         only_here = tuple(item for item in items if item in mine)
         only_there = tuple(item for item in items if item in theirs)
-        cause = _cause(only_here, only_there, applied_here, applied_there, is_shared=key in shared)
+        cause = _difference_cause(
+            only_here, only_there, applied_here, applied_there, is_shared=key in shared
+        )
         differences.append(Difference(key, cause, only_here, only_there))
     return differences
 
 
-def _cause(
+def _difference_cause(
     only_here: tuple[Item, ...],
     only_there: tuple[Item, ...],
     applied_here: Mapping[int, int],
@@ -173,9 +175,9 @@ def _cause(
     entries_there = [item for item in only_there if item.kind != "attribute"]
     if not entries_here and not entries_there:
         return Cause.ATTRIBUTE
-    if _is_collected(entries_here, applied_there) and not entries_there:
+    if _are_collected_tombstones(entries_here, applied_there) and not entries_there:
         return Cause.COLLECTED
-    if _is_collected(entries_there, applied_here) and not entries_here:
+    if _are_collected_tombstones(entries_there, applied_here) and not entries_here:
         return Cause.COLLECTED
     if not entries_here:
         return Cause.OLDER_HERE if is_shared else Cause.MISSING_HERE
@@ -184,7 +186,7 @@ def _cause(
     return Cause.CONCURRENT
 
 
-def _is_collected(items: list[Item], applied_elsewhere: Mapping[int, int]) -> bool:
+def _are_collected_tombstones(items: list[Item], applied_elsewhere: Mapping[int, int]) -> bool:
     """Return whether these are deletes that the other node has applied and already forgotten."""
     return bool(items) and all(
         item.kind == "tombstone" and item.seq <= applied_elsewhere.get(item.actor, 0)

@@ -18,7 +18,7 @@ SCHEMA = 1
 TEXT_MAX_CHARS = 4096
 VIA_MAX = 32
 # JSON can contain half of a surrogate pair, which no database and no encoder accepts.
-_HALF_CHARACTER = re.compile("[\ud800-\udfff]")
+_LONE_SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 class EventKind(StrEnum):
@@ -47,7 +47,7 @@ class EventKind(StrEnum):
 
 REGISTER_KINDS = frozenset({EventKind.PUT_REGISTER, EventKind.DELETE_REGISTER})
 _KINDS: Mapping[str, EventKind] = {str(kind): kind for kind in EventKind}
-_NOTHING_SEEN = VectorClock()
+_EMPTY_CLOCK = VectorClock()
 # A text without a default is required.
 _TEXTS = (
     ("id", None),
@@ -228,17 +228,17 @@ class ReplicationEvent:
             UnknownEventKind: Its kind or schema is unknown here.
             MalformedEvent: A field is missing or has the wrong form; the message names it.
         """
-        if _number(wire, "schema") != SCHEMA:
+        if _number_field(wire, "schema") != SCHEMA:
             raise UnknownEventKind(
                 f"this release does not support changes of schema {wire['schema']}"
             )
-        kind = _KINDS.get(_text(wire, "kind"))
+        kind = _KINDS.get(_text_field(wire, "kind"))
         if kind is None:
             raise UnknownEventKind(
                 f"this release does not support changes of kind {wire['kind']!r}"
             )
-        event_id, node, region, bucket, incarnation, key, version_id, sha256 = _texts(wire)
-        actor, seq, hlc, size_bytes = _numbers(wire)
+        event_id, node, region, bucket, incarnation, key, version_id, sha256 = _text_fields(wire)
+        actor, seq, hlc, size_bytes = _number_fields(wire)
         return cls(
             kind=kind,
             event_id=event_id,
@@ -247,20 +247,20 @@ class ReplicationEvent:
             hlc=hlc,
             origin_node=node,
             origin_region=region,
-            via=_via(wire) if "via" in wire else (),
+            via=_parse_via(wire) if "via" in wire else (),
             bucket=bucket,
             bucket_incarnation=incarnation,
             key=key,
             version_id=version_id,
-            context=_context(wire) if "ctx" in wire else _NOTHING_SEEN,
+            context=_parse_context(wire) if "ctx" in wire else _EMPTY_CLOCK,
             body_sha256=sha256,
             body_size_bytes=size_bytes,
-            payload=_object(wire, "payload"),
+            payload=_object_field(wire, "payload"),
             created_at_ms=physical_ms(hlc),
         )
 
 
-def _texts(wire: Mapping[str, Any]) -> Sequence[str]:
+def _text_fields(wire: Mapping[str, Any]) -> Sequence[str]:
     """Return the texts of an event in the order of `_TEXTS`.
 
     A batch has hundreds of events, so all texts are checked together, and one by one only to find
@@ -273,50 +273,53 @@ def _texts(wire: Mapping[str, Any]) -> Sequence[str]:
         together = ""
     if 0 < len(together) <= TEXT_MAX_CHARS and together.isascii():
         return found
-    return [_text(wire, name, default) for name, default in _TEXTS]
+    return [_text_field(wire, name, default) for name, default in _TEXTS]
 
 
-def _numbers(wire: Mapping[str, Any]) -> Sequence[int]:
+def _number_fields(wire: Mapping[str, Any]) -> Sequence[int]:
     found: list[Any] = [wire.get("actor"), wire.get("seq"), wire.get("hlc"), wire.get("size", 0)]
     if set(map(type, found)) == {int} and min(found) >= 0 and max(found) < 2**63:
         return found
-    return [*(_number(wire, name) for name in ("actor", "seq", "hlc")), _number(wire, "size", 0)]
+    return [
+        *(_number_field(wire, name) for name in ("actor", "seq", "hlc")),
+        _number_field(wire, "size", 0),
+    ]
 
 
-def _text(wire: Mapping[str, Any], name: str, default: str | None = None) -> str:
+def _text_field(wire: Mapping[str, Any], name: str, default: str | None = None) -> str:
     value = wire.get(name, default)
     if not isinstance(value, str) or len(value) > TEXT_MAX_CHARS:
         raise MalformedEvent(f"{name} is not a text of at most {TEXT_MAX_CHARS} characters")
-    if not value.isascii() and _HALF_CHARACTER.search(value):
+    if not value.isascii() and _LONE_SURROGATE.search(value):
         raise MalformedEvent(
             f"{name} contains an unpaired Unicode surrogate, which cannot be stored"
         )
     return value
 
 
-def _number(wire: Mapping[str, Any], name: str, default: int | None = None) -> int:
+def _number_field(wire: Mapping[str, Any], name: str, default: int | None = None) -> int:
     value = wire.get(name, default)
     if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < 2**63:
         raise MalformedEvent(f"{name} is not a whole number of at most 63 bits")
     return value
 
 
-def _object(wire: Mapping[str, Any], name: str) -> dict[str, Any]:
+def _object_field(wire: Mapping[str, Any], name: str) -> dict[str, Any]:
     value = wire.get(name, {})
     if not isinstance(value, dict):
         raise MalformedEvent(f"{name} is not an object")
     return value
 
 
-def _via(wire: Mapping[str, Any]) -> tuple[str, ...]:
+def _parse_via(wire: Mapping[str, Any]) -> tuple[str, ...]:
     value = wire.get("via", [])
     if not isinstance(value, list) or len(value) > VIA_MAX:
         raise MalformedEvent(f"via is not a list of at most {VIA_MAX} nodes")
     return tuple(str(node) for node in value)
 
 
-def _context(wire: Mapping[str, Any]) -> VectorClock:
+def _parse_context(wire: Mapping[str, Any]) -> VectorClock:
     try:
-        return VectorClock.from_json(_object(wire, "ctx"))
+        return VectorClock.from_json(_object_field(wire, "ctx"))
     except (TypeError, ValueError, OverflowError):
         raise MalformedEvent("ctx is not an object of whole numbers") from None

@@ -221,7 +221,7 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
 }
 # A paired region refuses such changes for their bucket's sake; its link is in good order.
-OF_ONE_BUCKET = (Cause.NOT_ALLOWED, Cause.LOCKED)
+PER_BUCKET_CAUSES = (Cause.NOT_ALLOWED, Cause.LOCKED)
 NO_ANSWER = "no answer"
 _KNOWN = {cause.value: cause for cause in Cause}
 
@@ -231,7 +231,7 @@ def reason_text(cause: Cause, message: object = "") -> str:
     return f"{cause}: {message}" if str(message) else str(cause)
 
 
-def read(answer: str) -> tuple[Cause, str]:
+def parse_refusal(answer: str) -> tuple[Cause, str]:
     """Return the cause and the message of a refusal.
 
     Args:
@@ -257,17 +257,17 @@ def explain(name: str, message: str = "", *, it: str = "it") -> str:
     """
     if not name:
         return message
-    advice = advice_on(name)
+    advice = advice_for(name)
     shown = message.strip().rstrip(".") if advice.shows_message else ""
     return f"{advice.because(it)} ({shown})" if shown else advice.because(it)
 
 
-def with_help(name: str, message: str = "") -> str:
+def explain_with_fix(name: str, message: str = "") -> str:
     """Return in sentences why an event was not delivered, and what to do; see `explain`."""
     clause = explain(name, message)
-    return f"{clause[:1].upper()}{clause[1:]}. {advice_on(name).fix}"
+    return f"{clause[:1].upper()}{clause[1:]}. {advice_for(name).fix}"
 
 
-def advice_on(name: str) -> Advice:
+def advice_for(name: str) -> Advice:
     """Return the advice for a cause; an unknown one gets that of `OTHER`."""
     return CATALOGUE[_KNOWN.get(name, Cause.OTHER)]

@@ -19,7 +19,7 @@ _LISTS = ("and", "or", "not")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class ObjectProperties:
     """The properties of an object that filters check.
 
     `content_type` may have parameters. Names in `metadata` are lower-case, without `x-amz-meta-`.
@@ -92,12 +92,12 @@ class ReplicationFilter:
 
     def matches(self, key: str, tags: Mapping[str, str]) -> bool:
         """Return whether the filter selects an object of which only key and tags are known."""
-        return self.accepts(Facts(key=key, tags=tags))
+        return self.accepts(ObjectProperties(key=key, tags=tags))
 
-    def accepts(self, facts: Facts) -> bool:
+    def accepts(self, facts: ObjectProperties) -> bool:
         return self.mismatch(facts) == ""
 
-    def mismatch(self, facts: Facts) -> str:
+    def mismatch(self, facts: ObjectProperties) -> str:
         """Return for people why the filter does not select an object; "" if it does."""
         if reason := self._failed_condition(facts):
             return reason
@@ -110,7 +110,7 @@ class ReplicationFilter:
             return "it is excluded"
         return ""
 
-    def _failed_condition(self, facts: Facts) -> str:
+    def _failed_condition(self, facts: ObjectProperties) -> str:
         if not facts.key.startswith(self.key_prefix):
             return f"the key does not start with {self.key_prefix!r}"
         for name, value in self.required_tags:
@@ -128,10 +128,10 @@ class ReplicationFilter:
             return f"its type is not {' or '.join(self.content_types)}"
         return ""
 
-    def looks_at_tags(self) -> bool:
+    def depends_on_tags(self) -> bool:
         """Return whether a change of tags can change the result."""
         inner = (*self.parts, *self.any_of, *self.none_of)
-        return bool(self.required_tags) or any(part.looks_at_tags() for part in inner)
+        return bool(self.required_tags) or any(part.depends_on_tags() for part in inner)
 
     def fixed_prefix(self) -> str:
         """Return a prefix that all selected keys have."""
@@ -161,17 +161,17 @@ class ReplicationFilter:
             ValueError: A member is unknown or has the wrong type, or filters are nested too deeply;
                 the message names it.
         """
-        _check_members(value, depth)
+        _validate_fields(value, depth)
         if not value:
             return cls()
         inner = {
             name: tuple(cls.from_json(part, depth=depth + 1) for part in value.get(name, []))
             for name in _LISTS
         }
-        patterns, metadata = value.get("content_type", []), _pairs(value.get("metadata", {}))
+        patterns, metadata = value.get("content_type", []), _sorted_pairs(value.get("metadata", {}))
         return cls(
             key_prefix=value.get("prefix", ""),
-            required_tags=_pairs(value.get("tags", {})),
+            required_tags=_sorted_pairs(value.get("tags", {})),
             parts=inner["and"],
             any_of=inner["or"],
             none_of=inner["not"],
@@ -182,11 +182,11 @@ class ReplicationFilter:
         )
 
 
-def _pairs(value: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+def _sorted_pairs(value: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
     return tuple(sorted((str(name), str(text)) for name, text in value.items()))
 
 
-def _check_members(value: Mapping[str, Any], depth: int) -> None:
+def _validate_fields(value: Mapping[str, Any], depth: int) -> None:
     if not isinstance(value, Mapping):
         raise ValueError("a filter must be a JSON object")
     if depth > DEPTH_MAX:

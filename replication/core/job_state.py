@@ -13,7 +13,7 @@ from typing import Any
 from replication.core.digest import hash_of
 
 
-class Wish(StrEnum):
+class DesiredState(StrEnum):
     """What an operator last asked of a job."""
 
     RUN = "run"
@@ -22,7 +22,7 @@ class Wish(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class JobSpec:
     """What a job of the region is to do.
 
     Attributes:
@@ -59,7 +59,7 @@ class Order:
         return ":".join([self.kind, *filter(None, place)])
 
 
-def worker_of(job: str, alive: Collection[str], last: str) -> str:
+def assigned_node(job: str, alive: Collection[str], last: str) -> str:
     """Return which node works on a job: the last one, or another one if that is not alive."""
     return last if last in alive else max(alive, key=lambda node: (hash_of(job, node), node))
 
@@ -67,10 +67,12 @@ def worker_of(job: str, alive: Collection[str], last: str) -> str:
 def state_of(wish: str, *, is_done: bool) -> str:
     if is_done:
         return "done"
-    return {Wish.CANCEL: "cancelled", Wish.PAUSE: "paused"}.get(Wish(wish), "running")
+    return {DesiredState.CANCEL: "cancelled", DesiredState.PAUSE: "paused"}.get(
+        DesiredState(wish), "running"
+    )
 
 
-def share_done(done: int, total: int, *, is_over: bool) -> int:
+def percent_done(done: int, total: int, *, is_over: bool) -> int:
     """Return how much of a job is done in percent; 100 only when it is over."""
     if is_over:
         return 100

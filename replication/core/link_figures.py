@@ -13,11 +13,11 @@ MINUTE_SECONDS = 60
 QUARTER_SECONDS = 900
 # Histogram buckets are 10 % apart, so percentiles are accurate to 5 %.
 _CLASS_FACTOR = 1.1
-_LEAST_SECONDS = 0.001
+_MIN_AGE_SECONDS = 0.001
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Figures:
+class LinkStats:
     """The figures of a link, or of all links, in a span of time.
 
     Attributes:
@@ -43,18 +43,18 @@ class Figures:
         Delivered changes say nothing about a link that has stopped, and waiting ones nothing about
         a link that was slow but finished. So the worse of the two counts.
         """
-        return _most([self.p95_seconds, self.oldest_seconds or None])
+        return _max_or_none([self.p95_seconds, self.oldest_seconds or None])
 
 
-def _most(values: Iterable[float | None]) -> float | None:
+def _max_or_none(values: Iterable[float | None]) -> float | None:
     return max((value for value in values if value is not None), default=None)
 
 
-def together(links: Sequence[Figures]) -> Figures:
+def combine_links(links: Sequence[LinkStats]) -> LinkStats:
     """Combine several links in the same span."""
-    return Figures(
-        p50_seconds=_most(link.p50_seconds for link in links),
-        p95_seconds=_most(link.p95_seconds for link in links),
+    return LinkStats(
+        p50_seconds=_max_or_none(link.p50_seconds for link in links),
+        p95_seconds=_max_or_none(link.p95_seconds for link in links),
         oldest_seconds=max((link.oldest_seconds for link in links), default=0.0),
         waiting=sum(link.waiting for link in links),
         waiting_bytes=sum(link.waiting_bytes for link in links),
@@ -63,13 +63,13 @@ def together(links: Sequence[Figures]) -> Figures:
     )
 
 
-def in_a_row(spans: Sequence[Figures]) -> Figures:
+def combine_spans(spans: Sequence[LinkStats]) -> LinkStats:
     """Combine one or more consecutive spans of one link."""
     if len(spans) == 1:
         return spans[0]
-    return Figures(
-        p50_seconds=_most(span.p50_seconds for span in spans),
-        p95_seconds=_most(span.p95_seconds for span in spans),
+    return LinkStats(
+        p50_seconds=_max_or_none(span.p50_seconds for span in spans),
+        p95_seconds=_max_or_none(span.p95_seconds for span in spans),
         oldest_seconds=max(span.oldest_seconds for span in spans),
         waiting=max(span.waiting for span in spans),
         waiting_bytes=max(span.waiting_bytes for span in spans),
@@ -78,17 +78,17 @@ def in_a_row(spans: Sequence[Figures]) -> Figures:
     )
 
 
-class Ages:
+class AgeHistogram:
     """A histogram of the ages of delivered changes; its size does not grow with their number."""
 
     def __init__(self) -> None:
         self._counts: Counter[int] = Counter()
 
     def add(self, age_seconds: float) -> None:
-        age_seconds = max(_LEAST_SECONDS, age_seconds)
-        self._counts[math.ceil(math.log(age_seconds / _LEAST_SECONDS, _CLASS_FACTOR))] += 1
+        age_seconds = max(_MIN_AGE_SECONDS, age_seconds)
+        self._counts[math.ceil(math.log(age_seconds / _MIN_AGE_SECONDS, _CLASS_FACTOR))] += 1
 
-    def add_all(self, others: "Ages") -> None:
+    def add_all(self, others: "AgeHistogram") -> None:
         self._counts += others._counts
 
     def percentile(self, share: float) -> float | None:
@@ -98,5 +98,5 @@ class Ages:
             wanted -= self._counts[number]
             if wanted <= 0:
                 # The middle of its histogram bucket.
-                return float(_LEAST_SECONDS * _CLASS_FACTOR ** max(0.0, number - 0.5))
+                return float(_MIN_AGE_SECONDS * _CLASS_FACTOR ** max(0.0, number - 0.5))
         return None

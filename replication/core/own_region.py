@@ -15,7 +15,7 @@ from replication.core.setting_table import SETTINGS
 _SETTING_KINDS = frozenset({EventKind.PUT_BUCKET_SETTING, EventKind.DELETE_BUCKET_SETTING})
 
 
-def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
+def local_only_reason(kind: str, payload: Mapping[str, Any]) -> str:
     """Return why a change stays in its region, for people; "" if rules may send it."""
     if kind == EventKind.DELETE_BUCKET:
         return "a bucket's deletion stays in its region"

@@ -37,11 +37,11 @@ def is_node_address(text: str) -> bool:
     return _NODE_ADDRESS.fullmatch(text) is not None
 
 
-def route_order(regions: Iterable[ReplicationRegion]) -> list[ReplicationRegion]:
+def by_priority(regions: Iterable[ReplicationRegion]) -> list[ReplicationRegion]:
     return sorted(regions, key=lambda region: (region.priority, region.id))
 
 
-def elected_order(endpoints: Sequence[str], sender: str) -> list[str]:
+def rendezvous_order(endpoints: Sequence[str], sender: str) -> list[str]:
     """Return the endpoints of a region in the order in which a sender tries them.
 
     The first one gets everything from this sender and passes it on there, so one copy crosses the

@@ -11,8 +11,8 @@ from enum import StrEnum
 from typing import Any, TypedDict
 
 from replication.core.events import ATTRIBUTE_KINDS, EventKind, ReplicationEvent
-from replication.core.filters import Facts, ReplicationFilter
-from replication.core.own_region import why_it_stays
+from replication.core.filters import ObjectProperties, ReplicationFilter
+from replication.core.own_region import local_only_reason
 from rs3gw.common import hlc
 
 PRIORITY_MAX = 2**31 - 1
@@ -32,7 +32,7 @@ class OnExit(StrEnum):
     REMOVE = "remove"
 
 
-class Left(StrEnum):
+class OnDeselect(StrEnum):
     """What happens to copies of objects that an edited rule no longer selects."""
 
     KEEP = "keep"
@@ -146,7 +146,7 @@ class Rule:
         kinds = (self.delete_markers, self.version_deletes, self.replica_changes, self.forwards)
         return (*place, self.filter, self.renames, *kinds, self.is_enabled, self.is_paused)
 
-    def reads_back_to(self, written_at_ms: int, retention_seconds: float) -> bool:
+    def log_covered(self, written_at_ms: int, retention_seconds: float) -> bool:
         """Return whether the log still had changes of that time when the rule began.
 
         A rule reads the whole log when it is new or its selection has changed.
@@ -183,14 +183,14 @@ class Rule:
         return cls(name=name, bucket=bucket, region=region, owner=owner, **options)
 
 
-def by_rank(rules: Iterable[Rule]) -> list[Rule]:
+def sort_by_priority(rules: Iterable[Rule]) -> list[Rule]:
     return sorted(rules, key=lambda rule: (-rule.priority, rule.name))
 
 
-def facts_of(event: ReplicationEvent) -> Facts:
+def object_properties(event: ReplicationEvent) -> ObjectProperties:
     """Return the properties of an event's object; for a delete, those of the deleted object."""
     payload = {**event.payload, **event.payload.get("was", {})}
-    return Facts(
+    return ObjectProperties(
         key=event.key,
         tags=payload.get("tags", {}),
         size_bytes=int(payload.get("size", event.body_size_bytes)),
@@ -199,7 +199,7 @@ def facts_of(event: ReplicationEvent) -> Facts:
     )
 
 
-def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
+def mismatch_reason(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
     """Return why a rule does not send an event of the log, for people; "" if it sends it."""
     if event.bucket != rule.bucket:
         return f"it applies to the bucket {rule.bucket}"
@@ -213,13 +213,13 @@ def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
             f"it was written in {written_in}, and the rule does not forward other regions' writes"
         )
     if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
-        return why_it_stays(event.kind, event.payload)
+        return local_only_reason(event.kind, event.payload)
     if event.hlc < rule.since_hlc:
         return "it is older than the rule, which skips existing objects"
-    return _mismatch_of_kind(rule, event) or rule.filter.mismatch(facts_of(event))
+    return _kind_mismatch_reason(rule, event) or rule.filter.mismatch(object_properties(event))
 
 
-def _mismatch_of_kind(rule: Rule, event: ReplicationEvent) -> str:
+def _kind_mismatch_reason(rule: Rule, event: ReplicationEvent) -> str:
     if event.kind == EventKind.DELETE_OBJECT_VERSION and not rule.version_deletes:
         return "the rule does not copy deletes of versions"
     deletes = (EventKind.DELETE_OBJECT, EventKind.PUT_DELETE_MARKER)
@@ -231,39 +231,39 @@ def _mismatch_of_kind(rule: Rule, event: ReplicationEvent) -> str:
     return ""
 
 
-def choose(ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str) -> Rule | None:
-    """Return the rule that sends an event; `ranked` are the rules to one region, `by_rank`."""
+def choose_rule(ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str) -> Rule | None:
+    """Return the rule that sends an event; `ranked` has the rules to one region, by priority."""
     for rule in ranked:
-        if not mismatch(rule, event, own_region=own_region):
+        if not mismatch_reason(rule, event, own_region=own_region):
             return rule
     return None
 
 
-def choose_leaving(
+def choose_removal_rule(
     ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
 ) -> Rule | None:
     """Return the rule that must remove the copy of an object that an event takes out of its filter.
 
-    Call this only if `choose` returns None. Tags that were changed before the rule was edited do
-    not count: whoever edited it has decided about those objects.
+    Call this only if `choose_rule` returns None. Tags that were changed before the rule was edited
+    do not count: its editor has decided about those objects.
     """
     if event.kind not in (EventKind.PUT_OBJECT, EventKind.PUT_OBJECT_TAGGING):
         return None
     for rule in ranked:
-        is_old = event.kind != EventKind.PUT_OBJECT and precedes(event, rule)
+        is_old = event.kind != EventKind.PUT_OBJECT and predates_selection(event, rule)
         if rule.on_exit == OnExit.REMOVE and not is_old:
             everything = replace(rule, filter=ReplicationFilter())
-            if not mismatch(everything, event, own_region=own_region):
+            if not mismatch_reason(everything, event, own_region=own_region):
                 return rule
     return None
 
 
-def precedes(event: ReplicationEvent, rule: Rule) -> bool:
+def predates_selection(event: ReplicationEvent, rule: Rule) -> bool:
     """Return whether an event is older than the rule's present selection."""
     return event.hlc < hlc.pack(rule.places_since_ms)
 
 
-def decided_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int:
+def last_selection_change_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int:
     """Return the time of the last change that decided whether a region gets an object.
 
     That is an edit of the `rules` from its bucket to the region, or a change of its tags.
@@ -271,7 +271,7 @@ def decided_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int:
     return max([tagged_hlc, *(hlc.pack(rule.places_since_ms) for rule in rules)])
 
 
-def matches_more(former: Rule | None, rule: Rule) -> bool:
+def may_select_more(former: Rule | None, rule: Rule) -> bool:
     """Return whether a rule may select objects that it did not select before it was saved."""
     if not rule.is_enabled:
         return False

@@ -106,10 +106,10 @@ def parse_schedule(windows: object) -> tuple[Window, ...]:
     """Parse a list of what `Window.to_json` writes, or raise `BadLimit`."""
     if not isinstance(windows, list | tuple) or len(windows) > WINDOWS_MAX:
         raise BadLimit(f"A schedule is a list of up to {WINDOWS_MAX} windows such as {_EXAMPLE}.")
-    return tuple(_window(number, window) for number, window in enumerate(windows, start=1))
+    return tuple(_parse_window(number, window) for number, window in enumerate(windows, start=1))
 
 
-def _window(number: int, given: Any) -> Window:
+def _parse_window(number: int, given: Any) -> Window:
     what = f"Window {number} of the schedule"
     if not isinstance(given, Mapping) or set(given) - {"zone"} != _FIELDS:
         raise BadLimit(f"{what} has to look like {_EXAMPLE}.")
@@ -119,21 +119,21 @@ def _window(number: int, given: Any) -> Window:
         raise BadLimit(f"{what}: {error}") from None
     return Window(
         zone=zone,
-        days=_days(what, given["days"]),
-        start_minute=_minute(what, given["from"]),
-        end_minute=_minute(what, given["to"]),
+        days=_parse_days(what, given["days"]),
+        start_minute=_parse_minute(what, given["from"]),
+        end_minute=_parse_minute(what, given["to"]),
         bytes_per_second=check_rate(given["bytes_per_second"], f"{what}: its limit"),
     )
 
 
-def _days(what: str, given: object) -> frozenset[int]:
+def _parse_days(what: str, given: object) -> frozenset[int]:
     names = given if isinstance(given, list | tuple) else []
     if not names or not all(name in DAYS for name in names):
         raise BadLimit(f"{what}: days must be a list of one or more of {', '.join(DAYS)}.")
     return frozenset(DAYS.index(name) for name in names)
 
 
-def _minute(what: str, given: object) -> int:
+def _parse_minute(what: str, given: object) -> int:
     match = _TIME.fullmatch(given) if isinstance(given, str) else None
     if match is None:
         raise BadLimit(f'{what}: "from" and "to" must be times such as 06:30, up to 23:59.')

@@ -19,7 +19,7 @@ _LINE = re.compile(
 )
 
 
-def read(text: str, zone: str = "UTC") -> list[Window]:
+def parse_windows(text: str, zone: str = "UTC") -> list[Window]:
     """Read one window from each line; a line may end in a time zone of its own, in brackets.
 
     Raises:
@@ -31,13 +31,13 @@ def read(text: str, zone: str = "UTC") -> list[Window]:
     windows = []
     for line in lines:
         try:
-            windows.append(_window(line, zone))
+            windows.append(_parse_window(line, zone))
         except Unreadable as error:
             raise BadLimit(f"“{line[:LINE_CHARS_MAX]}”: {error}") from None
     return windows
 
 
-def _window(line: str, zone: str) -> Window:
+def _parse_window(line: str, zone: str) -> Window:
     text, _, line_zone = line.removesuffix(")").partition(" (")
     match = _LINE.fullmatch(text) if len(line) <= LINE_CHARS_MAX else None
     if match is None:
@@ -46,31 +46,31 @@ def _window(line: str, zone: str) -> Window:
     if rate and not RATE_MIN <= rate <= RATE_MAX:
         raise Unreadable("Write a rate from 1 KiB/s to 1 TiB/s, or “no limit”.")
     return Window(
-        days=_days(match[1].lower()),
-        start_minute=_minute(match[2] or "0"),
-        end_minute=_minute(re.sub(r"^24(?![:.h]0?[1-9])", "0", match[3] or "0")),
+        days=_parse_days(match[1].lower()),
+        start_minute=_parse_minute(match[2] or "0"),
+        end_minute=_parse_minute(re.sub(r"^24(?![:.h]0?[1-9])", "0", match[3] or "0")),
         bytes_per_second=rate,
         zone=typed_values.zone(line_zone or zone).key,
     )
 
 
-def _minute(text: str) -> int:
+def _parse_minute(text: str) -> int:
     at = typed_values.time_of_day(text)
     return at.hour * 60 + at.minute
 
 
-def _days(text: str) -> frozenset[int]:
+def _parse_days(text: str) -> frozenset[int]:
     for pattern, span in _GROUPS.items():
         text = re.sub(pattern, span, text)
     days: set[int] = set()
     for part in re.split(r" and |[ ,]+", re.sub(r" ?- ?| to ", "-", text.replace(".", ""))):
         start, _, end = part.partition("-")
-        first, last = _day(start), _day(end or start)
+        first, last = _parse_day(start), _parse_day(end or start)
         days.update((first + step) % 7 for step in range((last - first) % 7 + 1))
     return frozenset(days)
 
 
-def _day(word: str) -> int:
+def _parse_day(word: str) -> int:
     days = [day for day, name in enumerate(_NAMES) if name.startswith(word)]
     if len(days) != 1 or len(word) < 2:
         raise Unreadable(f"The days are {', '.join(DAYS).title()}. {HINT}")
@@ -78,7 +78,7 @@ def _day(word: str) -> int:
 
 
 def format_window(window: Window, zone: str = "") -> str:
-    """Return a window as `read` takes it, with its time zone unless that is `zone`."""
+    """Return a window as `parse_windows` takes it, with its time zone unless that is `zone`."""
     runs = [list(run) for is_in, run in groupby(range(7), window.days.__contains__) if is_in]
     days = ", ".join("-".join(DAYS[day] for day in sorted({run[0], run[-1]})) for run in runs)
     hours = "{from}-{to}".format_map(window.to_json()).replace("-00:00", "-24:00")

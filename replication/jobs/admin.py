@@ -58,18 +58,18 @@ class JobAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, controls.pause, "paused")
+        apply_to_selected(request, queryset, controls.pause, "paused")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, controls.resume, "resumed")
+        apply_to_selected(request, queryset, controls.resume, "resumed")
 
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, controls.cancel, "cancelled")
+        apply_to_selected(request, queryset, controls.cancel, "cancelled")
 
 
-def change_all(
+def apply_to_selected(
     request: HttpRequest, rows: QuerySet[Any], change: Callable[..., object], done: str
 ) -> None:
     """Apply `change` to each selected row; report each failure and the number of changed rows."""

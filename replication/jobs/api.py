@@ -12,7 +12,7 @@ from replication.jobs import controls
 from replication.log.api.viewsets import ReadOnlyViewSet
 
 
-class ChangedByServices(ReadOnlyViewSet):
+class ServiceActionViewSet(ReadOnlyViewSet):
     """A view set whose actions call a service with the row and its `author`."""
 
     def changed(self, change: Callable[..., object]) -> Response:
@@ -22,7 +22,7 @@ class ChangedByServices(ReadOnlyViewSet):
         return Response(self.get_serializer(row).data)
 
 
-class JobViewSet(ChangedByServices):
+class JobViewSet(ServiceActionViewSet):
     """The base of the routes for each kind of jobs."""
 
     @extend_schema(request=None)

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from replication.core.job_state import Order, Wish
+from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job
 from replication.jobs.turns import kinds
 from replication.log import bucket_owners, registers
@@ -24,13 +24,17 @@ from rs3gw.common import clock
 
 FORMER_MAX = 20
 JOBS_KEPT = 200
-_STATES = {Wish.PAUSE: JobState.PAUSED, Wish.RUN: JobState.RUNNING, Wish.CANCEL: JobState.CANCELLED}
+_STATES = {
+    DesiredState.PAUSE: JobState.PAUSED,
+    DesiredState.RUN: JobState.RUNNING,
+    DesiredState.CANCEL: JobState.CANCELLED,
+}
 
 
-def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False) -> CopyJob:
+def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = False) -> CopyJob:
     """Start a region-wide job; one of the nodes picks it up within seconds.
 
-    With `is_anew`, an open job restarts from the first key.
+    With `restart`, an open job restarts from the first key.
 
     Raises:
         ControlError: The same job is open already, or the order is invalid.
@@ -39,27 +43,27 @@ def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False)
         raise ControlError(f"There is no remote region {order.region!r}. Add it first.")
     kinds[order.kind].check(order)
     previous = CopyJob.objects.filter(name=order.name).first()
-    if previous and previous.is_open and not is_anew and not is_of_former_owner(previous):
+    if previous and previous.is_open and not restart and not is_of_former_owner(previous):
         raise ControlError(f"{previous} is already running. Cancel it, or wait until it ends.")
     value = {
         "kind": str(order.kind),
         "region": order.region,
         "bucket": order.bucket,
-        "owner": bucket_owners.present_owner(order.bucket) or "",
+        "owner": bucket_owners.current_owner(order.bucket) or "",
         "key": order.key,
         "rule": order.rule,
-        "former": former_of(order),
+        "former": previous_rules(order),
         "options": dict(order.options),
         "is_dry_run": order.is_dry_run,
         "reason": reason[:255],
-        "wish": str(Wish.RUN),
+        "wish": str(DesiredState.RUN),
         "run": 1 if previous is None else previous.run + 1,
         "started_ms": clock.now_ms(),
     }
     return publish_job(order.name, value, author)
 
 
-def former_of(order: Order) -> list[Mapping[str, Any]]:
+def previous_rules(order: JobSpec) -> list[Mapping[str, Any]]:
     """Return the rules whose copies a job removes, with those of the same job if it is under way.
 
     Raises:
@@ -91,32 +95,34 @@ def start_local(
     job = HealingJob.objects.create(
         kind=kind, reason=reason, changed_by=author, started_at=clock.utcnow(), **fields or {}
     )
-    forget_ended(HealingJob.objects.all(), JOBS_KEPT)
+    prune_finished_jobs(HealingJob.objects.all(), JOBS_KEPT)
     return job
 
 
 def pause(job: Job, *, author: str) -> None:
     """Pause a running job. It finishes its current step and keeps its position."""
-    _steer(job, Wish.PAUSE, author, [JobState.WAITING, JobState.RUNNING])
+    _set_desired_state(job, DesiredState.PAUSE, author, [JobState.WAITING, JobState.RUNNING])
 
 
 def resume(job: Job, *, author: str) -> None:
     """Resume a paused job from its position."""
-    _steer(job, Wish.RUN, author, [JobState.PAUSED])
+    _set_desired_state(job, DesiredState.RUN, author, [JobState.PAUSED])
 
 
 def cancel(job: Job, *, author: str) -> None:
     """Cancel an open job. Finished work is not undone."""
-    _steer(job, Wish.CANCEL, author, OPEN_STATES)
+    _set_desired_state(job, DesiredState.CANCEL, author, OPEN_STATES)
 
 
 def change_options(job: CopyJob, author: str, **options: object) -> None:
     """Change options of an open job, and resume it if it is paused."""
-    _steer(job, Wish.RUN, author, OPEN_STATES, options={**job.options, **options})
+    _set_desired_state(
+        job, DesiredState.RUN, author, OPEN_STATES, options={**job.options, **options}
+    )
 
 
-def _steer(
-    job: Job, wish: Wish, author: str, allowed: Collection[JobState], **changes: object
+def _set_desired_state(
+    job: Job, wish: DesiredState, author: str, allowed: Collection[JobState], **changes: object
 ) -> None:
     """Run, pause or cancel a job; raise `ControlError` unless it is in an allowed state."""
     if isinstance(job, CopyJob):
@@ -128,7 +134,7 @@ def _steer(
             is_changed = True
     else:
         fields: dict[str, Any] = {"state": _STATES[wish], "changed_by": author}
-        if wish is Wish.CANCEL:
+        if wish is DesiredState.CANCEL:
             fields["finished_at"] = clock.utcnow()
         rows = type(job)._default_manager.filter(pk=job.pk, state__in=allowed)
         is_changed = bool(rows.update(**fields))
@@ -137,7 +143,7 @@ def _steer(
         raise ControlError(f"{job} is {job.get_state_display().lower()}.")
 
 
-def forget_ended(jobs: QuerySet[Any], kept: int) -> None:
+def prune_finished_jobs(jobs: QuerySet[Any], kept: int) -> None:
     """Delete all but the newest `kept` ended jobs of this node."""
     ended = jobs.exclude(state__in=OPEN_STATES).order_by("-pk")
     oldest_kept = ended.values_list("pk", flat=True)[kept - 1 : kept].first()

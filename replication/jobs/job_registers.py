@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from replication.core.job_state import Wish, state_of
+from replication.core.job_state import DesiredState, state_of
 from replication.log import registers
 from replication.log.job_owners import JOB_SCOPE
 from replication.log.writes.register_writes import delete_register, put_register
@@ -35,7 +35,7 @@ def publish_progress(job: CopyJob, *, is_done: bool) -> None:
     put_register(scope=PROGRESS_SCOPE, name=job.name, value=value, author=job.node)
 
 
-def forget_job(name: str, author: str) -> None:
+def delete_job(name: str, author: str) -> None:
     for scope in (JOB_SCOPE, PROGRESS_SCOPE):
         delete_register(scope=scope, name=name, author=author)
 
@@ -69,7 +69,7 @@ def apply_job(name: str, value: registers.Value) -> None:
         fields |= {field: getattr(CopyJob(), field) for field in CopyJob.PROGRESS}
         # This ends the lease of a process that still works on the former run.
         fields |= {"worked_at": None, "finished_at": None, "lease_token": "", "lease_until": None}
-    elif order["wish"] == Wish.CANCEL:
+    elif order["wish"] == DesiredState.CANCEL:
         fields["finished_at"] = clock.utcnow()
     CopyJob.objects.update_or_create(name=name, defaults=fields)
     progress = registers.read(PROGRESS_SCOPE, name)

@@ -4,14 +4,14 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from replication.log.core.token_bucket import TokenBucket
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from rs3gw.common import clock
 
 BURST_BYTES_MIN = 1024 * 1024
 WAIT_SECONDS_MAX = 0.5
 
 
-class Pace:
+class RateLimiter:
     """A bandwidth limit that threads share; `limit()` returns bytes a second, or 0 for none."""
 
     def __init__(self, limit: Callable[[], int]) -> None:
@@ -20,13 +20,13 @@ class Pace:
         self._bucket: TokenBucket | None = None
 
     def paced(self, chunks: Iterable[bytes], is_halted: Callable[[], bool]) -> Iterator[bytes]:
-        """Yield chunks within the limit; raise `Halted` once `is_halted`, which must be quick."""
+        """Throttle chunks; raise `TransferInterrupted` once `is_halted`, which must be quick."""
         for chunk in chunks:
             until = clock.monotonic() + self._take(len(chunk))
             while (left := until - clock.monotonic()) > 0 and not is_halted():
                 clock.sleep(min(left, WAIT_SECONDS_MAX))
             if is_halted():
-                raise Halted
+                raise TransferInterrupted
             yield chunk
 
     def _take(self, size_bytes: int) -> float:

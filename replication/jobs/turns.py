@@ -9,10 +9,10 @@ from typing import Any, Generic, TypeVar
 
 from django.db.models import Q
 
-from replication.core.job_state import Order, Wish
+from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners, registers
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError
@@ -45,7 +45,7 @@ class Turn(Generic[J]):
         """Begin a turn; return None when the job does not run, or another process works on it."""
         now = clock.utcnow()
         is_free = Q(lease_until=None) | Q(lease_until__lt=now)
-        free = _rows(job).filter(is_free, state__in=[JobState.WAITING, JobState.RUNNING])
+        free = _job_queryset(job).filter(is_free, state__in=[JobState.WAITING, JobState.RUNNING])
         taken = free.update(
             state=JobState.RUNNING, lease_token=uuid.uuid4().hex, lease_until=_lease_end(job)
         )
@@ -67,7 +67,7 @@ class Turn(Generic[J]):
         is_late = clock.monotonic() >= self._ends_at
         return is_late or not self._should_run or stopping.is_stopping()
 
-    def is_cut_off(self) -> bool:
+    def ran_out_of_time(self) -> bool:
         """Return whether the turn ended only because its time ran out."""
         is_late = clock.monotonic() >= self._ends_at
         return is_late and self._should_run and self._result is None and not stopping.is_stopping()
@@ -84,7 +84,9 @@ class Turn(Generic[J]):
 
     def save(self) -> None:
         """Save the progress, renew the lease, and check whether the job should still run."""
-        rows = _rows(self.job).filter(lease_token=self.job.lease_token, state=JobState.RUNNING)
+        rows = _job_queryset(self.job).filter(
+            lease_token=self.job.lease_token, state=JobState.RUNNING
+        )
         self._should_run = bool(rows.update(**self._progress(), lease_until=_lease_end(self.job)))
 
     def finish(self, problem: str | None = None, state: JobState = JobState.DONE) -> None:
@@ -97,7 +99,7 @@ class Turn(Generic[J]):
         """End the turn, so that another one may begin."""
         fields = {**self._progress(), "lease_until": None, "lease_token": ""}
         end = {"state": self._result, "finished_at": clock.utcnow()} if self._result else {}
-        rows = _rows(self.job).filter(lease_token=self.job.lease_token)
+        rows = _job_queryset(self.job).filter(lease_token=self.job.lease_token)
         self._should_run = bool(rows.filter(state=JobState.RUNNING).update(**fields, **end))
         # A job that was paused meanwhile keeps the position that it has reached.
         is_ours = self._should_run or rows.update(**fields)
@@ -113,7 +115,7 @@ class Turn(Generic[J]):
         return {**fields, "worked_at": clock.utcnow()}
 
 
-def _rows(job: Job) -> Any:
+def _job_queryset(job: Job) -> Any:
     return type(job)._default_manager.filter(pk=job.pk)
 
 
@@ -122,7 +124,7 @@ def _lease_end(job: Job) -> datetime:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kind:
+class JobHandler:
     """How jobs of one kind run.
 
     Attributes:
@@ -134,16 +136,16 @@ class Kind:
     """
 
     work: Callable[[Turn[Any]], None]
-    check: Callable[[Order], None] = lambda order: None
+    check: Callable[[JobSpec], None] = lambda order: None
     is_due: Callable[[Any], bool] = lambda job: True
     ends_on_error: bool = False
     started_by: str = ""
 
 
-kinds: dict[str, Kind] = {}
+kinds: dict[str, JobHandler] = {}
 
 
-def work_on_all(jobs: Iterable[Job]) -> bool:
+def run_jobs(jobs: Iterable[Job]) -> bool:
     """Give each job a turn; return whether one of them could go on at once."""
     ends_at = clock.monotonic() + ROUND_SECONDS_MAX
     is_cut_off = False
@@ -151,11 +153,11 @@ def work_on_all(jobs: Iterable[Job]) -> bool:
         if clock.monotonic() >= ends_at:
             break
         if kinds[job.kind].is_due(job) or _is_of_former_owner(job):
-            is_cut_off |= work_on(job)
+            is_cut_off |= run_turn(job)
     return is_cut_off
 
 
-def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
+def run_turn(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
     """Run one turn of a job; return whether it stopped only because its time ran out."""
     kind = kinds[job.kind]
     turn = Turn.take(job, seconds_max)
@@ -166,7 +168,7 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
             _cancel(turn)
         else:
             kind.work(turn)
-    except Halted:
+    except TransferInterrupted:
         # A bandwidth limit or a pause ended the transfer; the next turn repeats it.
         turn.set_error("")
     except Exception as error:
@@ -181,7 +183,7 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
             turn.set_error(problem)
     finally:
         turn.release()
-    return turn.is_cut_off()
+    return turn.ran_out_of_time()
 
 
 def _is_of_former_owner(job: Job) -> bool:
@@ -190,6 +192,6 @@ def _is_of_former_owner(job: Job) -> bool:
 
 def _cancel(turn: Turn[Any]) -> None:
     """Cancel a job on every node, because another account has the name of its bucket now."""
-    turn.set_error(job_owners.loss_of(turn.job))
+    turn.set_error(job_owners.lost_bucket_message(turn.job))
     if order := registers.read(job_owners.JOB_SCOPE, turn.job.name):
-        publish_job(turn.job.name, {**order, "wish": str(Wish.CANCEL)}, author="")
+        publish_job(turn.job.name, {**order, "wish": str(DesiredState.CANCEL)}, author="")

@@ -26,9 +26,9 @@ logger = logging.getLogger(__name__)
 BLOB_PATH = "/_cluster/blob/"
 # Longest search for a member that sends a body, and longest wait for one of them.
 FIND_SECONDS_MAX = 20.0
-SILENCE_SECONDS_MAX = 10.0
+READ_TIMEOUT_SECONDS = 10.0
 # So many bytes can be checked before the answer begins.
-AT_ONCE_BYTES_MAX = 64 * 2**20
+VERIFY_UPFRONT_BYTES_MAX = 64 * 2**20
 NOT_FOUND = 404
 
 
@@ -63,37 +63,37 @@ def local_file(entry: Entry, start: int, length: int) -> IO[bytes] | None:
         length: Number of bytes. All are checked now, so very long ranges return None.
     """
     is_one = entry.sha256 and not entry.parts and not entry.headers.encryption
-    if not is_one or is_inline(entry.size_bytes) or length > AT_ONCE_BYTES_MAX:
+    if not is_one or is_inline(entry.size_bytes) or length > VERIFY_UPFRONT_BYTES_MAX:
         return None
-    file = _whole_file(entry.sha256, entry.size_bytes, start)
+    file = _open_intact_file(entry.sha256, entry.size_bytes, start)
     if file is not None:
         try:
             file_sums.check(file, entry.sha256, start, length)
         except OSError as error:
             file.close()
-            _suspect(entry.sha256, entry.size_bytes, error)
+            _report_read_error(entry.sha256, entry.size_bytes, error)
             return None
     return file
 
 
-def _suspect(sha256: str, size_bytes: int, error: OSError) -> None:
-    suspect_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
+def _report_read_error(sha256: str, size_bytes: int, error: OSError) -> None:
+    report_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
 
 
-def _whole_file(sha256: str, size_bytes: int, start: int) -> IO[bytes] | None:
+def _open_intact_file(sha256: str, size_bytes: int, start: int) -> IO[bytes] | None:
     """Return the open file of a body; report a damaged one instead."""
     file, problem = blobs.open_whole(sha256, size_bytes, start)
     if problem:
-        suspect_damage(sha256, size_bytes, problem)
+        report_damage(sha256, size_bytes, problem)
     return file
 
 
-def _whole_inline(sha256: str, size_bytes: int) -> bytes | None:
+def _read_intact_inline(sha256: str, size_bytes: int) -> bytes | None:
     """Return a small body that is stored here; report a damaged one instead."""
     data = rows.read_inline_unchecked(sha256)
     if data is None or rows.is_whole(sha256, data):
         return data
-    suspect_damage(sha256, size_bytes, "the bytes in its database row do not match its hash")
+    report_damage(sha256, size_bytes, "the bytes in its database row do not match its hash")
     return None
 
 
@@ -150,13 +150,13 @@ def _open_bodies(entry: Entry, start: int, length: int, key: bytes | None) -> It
             continue
         piece = min(length, size_bytes - start)
         if key is None:
-            yield from open_one(sha256, size_bytes, start, piece)
+            yield from read_body_range(sha256, size_bytes, start, piece)
         else:
-            yield from _open_sealed(sha256, size_bytes, start, piece, key)
+            yield from _decrypt_range(sha256, size_bytes, start, piece, key)
         start, length = 0, length - piece
 
 
-def _open_sealed(
+def _decrypt_range(
     sha256: str, size_bytes: int, start: int, length: int, key: bytes
 ) -> Iterator[bytes]:
     """Decrypt a range of a body, reading only the frames that it needs.
@@ -168,9 +168,9 @@ def _open_sealed(
     span = encrypted_bodies.frame_span(start, length, size_bytes)
     try:
         salt = encrypted_bodies.salt_of(
-            b"".join(open_one(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
+            b"".join(read_body_range(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
         )
-        stored = open_one(sha256, stored_bytes, span.offset, span.length)
+        stored = read_body_range(sha256, stored_bytes, span.offset, span.length)
         yield from encrypted_bodies.open_range(
             stored, key, salt, start=start, length=length, size_bytes=size_bytes
         )
@@ -179,7 +179,7 @@ def _open_sealed(
         raise BodyBroken from None
 
 
-def open_one(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+def read_body_range(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
     """Yield `length` bytes from `start` of a body, from this node or from a member.
 
     Raises:
@@ -188,21 +188,21 @@ def open_one(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[
     if length == 0:
         return
     if is_inline(size_bytes):
-        data = _whole_inline(sha256, size_bytes)
+        data = _read_intact_inline(sha256, size_bytes)
         if data is not None:
             yield data[start : start + length]
             return
-    file = _whole_file(sha256, size_bytes, start)
+    file = _open_intact_file(sha256, size_bytes, start)
     if file is not None:
         try:
             for chunk in file_sums.read_range(file, sha256, start, length):
                 start, length = start + len(chunk), length - len(chunk)
                 yield chunk
         except OSError as error:
-            _suspect(sha256, size_bytes, error)
+            _report_read_error(sha256, size_bytes, error)
         else:
             return
-    data = None if is_inline(size_bytes) else _whole_inline(sha256, size_bytes)
+    data = None if is_inline(size_bytes) else _read_intact_inline(sha256, size_bytes)
     if data is not None:
         yield data[start : start + length]
         return
@@ -220,7 +220,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
     try:
         chunks, problem = s3_bodies.open_range(sha256, size_bytes, start, length)
         if problem:
-            suspect_damage(sha256, size_bytes, problem)
+            report_damage(sha256, size_bytes, problem)
         for chunk in chunks:
             sent += len(chunk)
             yield chunk
@@ -229,7 +229,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
     if sent == length:
         return
     try:
-        for chunk in _fetch(sha256, size_bytes, start + sent, length - sent):
+        for chunk in _fetch_from_members(sha256, size_bytes, start + sent, length - sent):
             sent += len(chunk)
             yield chunk
     except BodyMissing:
@@ -243,12 +243,12 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
         raise away from None
 
 
-def fetch_moved(entry: Entry) -> None:
+def fetch_tiered_bodies(entry: Entry) -> None:
     """Put the files of a moved version on this node's disk, before a new version shares them."""
     for sha256, size_bytes in entry.bodies():
         blobs.renew(sha256)
         if not is_inline(size_bytes) and not has_body(sha256):
-            blobs.stage_stored(open_one(sha256, size_bytes, 0, size_bytes)).install()
+            blobs.stage_stored(read_body_range(sha256, size_bytes, 0, size_bytes)).install()
 
 
 def blob_path(sha256: str, size_bytes: int) -> str:
@@ -256,7 +256,7 @@ def blob_path(sha256: str, size_bytes: int) -> str:
     return f"{BLOB_PATH}{sha256}?size={size_bytes}"
 
 
-def _fetch(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+def _fetch_from_members(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
     """Yield a range from the members. If one breaks off, the next one goes on.
 
     Raises:
@@ -269,7 +269,7 @@ def _fetch(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[by
         left_seconds = FIND_SECONDS_MAX - (clock.monotonic() - searching_since)
         if left_seconds <= 0:
             break
-        source = _Source(node, min(SILENCE_SECONDS_MAX, left_seconds))
+        source = _PeerReader(node, min(READ_TIMEOUT_SECONDS, left_seconds))
         for chunk in source.read(blob_path(sha256, size_bytes), start + sent, length - sent):
             sent += len(chunk)
             yield chunk
@@ -278,12 +278,12 @@ def _fetch(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[by
             return
         if source.has_none:
             without.add(node.node_id)
-    if is_known_to_all(without):
+    if covers_all_members(without):
         raise BodyLost
     raise BodyMissing
 
 
-class _Source:
+class _PeerReader:
     def __init__(self, node: NodeInfo, timeout_seconds: float) -> None:
         self._node = node
         self._timeout_seconds = timeout_seconds
@@ -322,13 +322,15 @@ def sources_of(sha256: str) -> list[NodeInfo]:
     return [peers[node_id] for node_id in order]
 
 
-def is_known_to_all(node_ids: set[str]) -> bool:
+def covers_all_members(node_ids: set[str]) -> bool:
     """Return whether these nodes and this one are all that could have a body."""
     own = cluster_selectors.self_info().node_id
     return len(node_ids | {own}) >= cluster_selectors.quorum_size()
 
 
-def note_damage(kind: ItemKind, bodies: Iterable[tuple[str, int, int]], *, why: str = "") -> None:
+def queue_for_healing(
+    kind: ItemKind, bodies: Iterable[tuple[str, int, int]], *, why: str = ""
+) -> None:
     """Save bodies that must be checked or fetched; those that are saved already are tried again.
 
     Args:
@@ -349,10 +351,10 @@ def note_damage(kind: ItemKind, bodies: Iterable[tuple[str, int, int]], *, why: 
         for sha256, size_bytes, live_copies in bodies
     ]
     if rows:
-        commit.run(lambda: _write(rows))
+        commit.run(lambda: _upsert_healing_items(rows))
 
 
-def _write(rows: list[HealingItem]) -> None:
+def _upsert_healing_items(rows: list[HealingItem]) -> None:
     HealingItem.objects.bulk_create(
         rows,
         update_conflicts=True,
@@ -361,7 +363,7 @@ def _write(rows: list[HealingItem]) -> None:
     )
 
 
-def suspect_damage(sha256: str, size_bytes: int, why: str) -> None:
+def report_damage(sha256: str, size_bytes: int, why: str) -> None:
     """Save that a body is damaged here; never raises.
 
     The caller goes on with another copy, so it must not fail because the database does.
@@ -369,6 +371,6 @@ def suspect_damage(sha256: str, size_bytes: int, why: str) -> None:
     logger.error("the body %s is damaged here: %s", sha256, why)
     try:
         if not HealingItem.objects.filter(sha256=sha256, attempts=0).exists():
-            note_damage(ItemKind.CHECK, [(sha256, size_bytes, 0)], why=why)
+            queue_for_healing(ItemKind.CHECK, [(sha256, size_bytes, 0)], why=why)
     except (DatabaseError, OSError):
         logger.exception("the damage to %s could not be recorded", sha256)

@@ -9,39 +9,41 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness
 from cluster.selectors import Snapshot
 from replication.log.core.body_placement import NodeView, Plan, make_plan, parse_weight, violations
-from replication.log.core.consistency_levels import takers
+from replication.log.core.consistency_levels import write_targets
 from rs3gw.common import clock
 
 _latest: tuple[Snapshot, Plan] | None = None
 
 
-def current() -> Plan:
+def current_plan() -> Plan:
     """Return the plan, which is computed once for each snapshot of the membership."""
     global _latest
     snapshot, known = cluster_selectors.snapshot(), _latest
     if known is None or known[0] is not snapshot:
-        known = _latest = snapshot, _make(snapshot)
+        known = _latest = snapshot, _plan_from_snapshot(snapshot)
     return known[1]
 
 
 def holder_ids(sha256: str) -> list[str]:
     """Return the members that should keep a body, best first."""
-    return current().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
+    return current_plan().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
 
 
-def taker_ids(sha256: str, reachable: Collection[str]) -> list[str]:
+def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
     """Return the members that take the copies of a new body, given those that can be reached."""
-    return takers(current().holders(sha256, 0), reachable, settings.RS3GW_REPLICATION_FACTOR)
+    return write_targets(
+        current_plan().holders(sha256, 0), reachable, settings.RS3GW_REPLICATION_FACTOR
+    )
 
 
 def current_violations() -> tuple[str, ...]:
     """Return, as sentences, what placement cannot promise now; nothing for a single node."""
     if not conf.is_enabled():
         return ()
-    return violations(current(), settings.RS3GW_REPLICATION_FACTOR)
+    return violations(current_plan(), settings.RS3GW_REPLICATION_FACTOR)
 
 
-def _make(snapshot: Snapshot) -> Plan:
+def _plan_from_snapshot(snapshot: Snapshot) -> Plan:
     nodes = []
     for node in snapshot.registered:
         row = snapshot.rows.get(node.node_id)

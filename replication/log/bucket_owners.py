@@ -9,7 +9,7 @@ from replication.core.rules import Rule
 from replication.log import registers
 from replication.log.core import owner_periods
 from replication.log.core.bucket_names import conflict_name
-from replication.log.core.owner_periods import BucketStatus, Tenure
+from replication.log.core.owner_periods import BucketStatus, OwnershipPeriod
 from replication.models import (
     BandwidthLimit,
     BucketOpening,
@@ -34,13 +34,13 @@ _ROOT = "root"
 
 def owner_at(name: str, at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
-    generations = _generations(name) if account else _holders(name)
-    return owner_periods.owner_at(map(_tenure, generations), at_ms, account)
+    generations = _generations(name) if account else _generations_with_name(name)
+    return owner_periods.owner_at(map(_ownership_period, generations), at_ms, account)
 
 
 def last_owner_at(name: str, at_ms: int) -> str:
     """Return the owner of the bucket that had a name at a time, or last before; "" for none."""
-    return owner_periods.last_owner_at(map(_tenure, _holders(name)), at_ms)
+    return owner_periods.last_owner_at(map(_ownership_period, _generations_with_name(name)), at_ms)
 
 
 def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
@@ -50,7 +50,7 @@ def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
 
 def is_register_of_former_owner(scope: str, register: str, bucket_name: str) -> bool:
     """Return whether a register was written for another account's bucket of this name."""
-    if bucket_name not in _names_of_deleted(""):
+    if bucket_name not in _deleted_bucket_names(""):
         return False
     owner = owner_of_register(scope, register, bucket_name)
     return status_of(bucket_name, owner) is BucketStatus.OTHER_OWNER
@@ -64,18 +64,18 @@ def is_limit_of_former_owner(limit: BandwidthLimit) -> bool:
 
 
 @cached
-def _names_of_deleted(_: str) -> frozenset[str]:
+def _deleted_bucket_names(_: str) -> frozenset[str]:
     deleted = Bucket.objects.filter(delete_hlc__isnull=False)
     return frozenset(deleted.order_by().values_list("name", flat=True))
 
 
-def present_owner(name: str) -> str | None:
+def current_owner(name: str) -> str | None:
     """Return the owner of the bucket that has a name now; None if there is none."""
     bucket = selectors.find_bucket(name)
     return None if bucket is None else bucket.owner
 
 
-def present_owners(names: Iterable[str]) -> dict[str, str]:
+def current_owners(names: Iterable[str]) -> dict[str, str]:
     """Return the owners of the buckets that have these names now."""
     served = Bucket.objects.filter(name__in=set(names), state__in=selectors.SERVED_STATES)
     return dict(served.values_list("name", "owner"))
@@ -83,7 +83,7 @@ def present_owners(names: Iterable[str]) -> dict[str, str]:
 
 def status_of(name: str, owner: str) -> BucketStatus:
     """Return what has become of an owner's bucket."""
-    return owner_periods.status_of(owner, present_owner(name))
+    return owner_periods.status_of(owner, current_owner(name))
 
 
 @cached
@@ -94,7 +94,9 @@ def owner_of_incarnation(incarnation: str) -> str | None:
         return None
     if generation.delete_hlc is None:
         return generation.owner
-    return owner_periods.owner_of(_tenure(generation), map(_tenure, _generations(generation.name)))
+    return owner_periods.owner_of(
+        _ownership_period(generation), map(_ownership_period, _generations(generation.name))
+    )
 
 
 def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
@@ -106,7 +108,7 @@ def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
     owner = owner_of_incarnation(event.bucket_incarnation) if named else None
     if owner is None:
         return []
-    return [rule for rule in named if owner == (rule.owner or present_owner(rule.bucket))]
+    return [rule for rule in named if owner == (rule.owner or current_owner(rule.bucket))]
 
 
 def incarnations_of(name: str, owner: str) -> list[str]:
@@ -117,7 +119,7 @@ def incarnations_of(name: str, owner: str) -> list[str]:
 
 def incarnations_of_others(name: str, owner: str) -> list[str]:
     """Return the incarnations of the buckets that other accounts had or have under a name."""
-    if not owner or name not in _names_of_deleted(""):
+    if not owner or name not in _deleted_bucket_names(""):
         return []
     known = map(str, _generations(name).values_list("incarnation", flat=True))
     return [one for one in known if owner_of_incarnation(one) != owner]
@@ -125,12 +127,12 @@ def incarnations_of_others(name: str, owner: str) -> list[str]:
 
 def incarnations_of_former_owners(names: Iterable[str]) -> list[str]:
     """Return the incarnations of the deleted buckets whose names other accounts have now."""
-    reused = _names_of_deleted("").intersection(names)
-    owners = present_owners(reused) if reused else {}
+    reused = _deleted_bucket_names("").intersection(names)
+    owners = current_owners(reused) if reused else {}
     return [one for name, owner in owners.items() for one in incarnations_of_others(name, owner)]
 
 
-def is_referred_to(name: str) -> bool:
+def is_name_referenced(name: str) -> bool:
     """Return whether anything is set up for a name; then its deleted buckets must stay known."""
     registers_of_name = Register.objects.filter(
         Q(scope="write-hold", name=name)
@@ -155,16 +157,16 @@ def _generations(name: str) -> QuerySet[Bucket]:
     return Bucket.objects.filter(named, create_seq__gt=0).order_by()
 
 
-def _holders(name: str) -> QuerySet[Bucket]:
+def _generations_with_name(name: str) -> QuerySet[Bucket]:
     """Return the generations that had a name; one that lost it to an earlier one never had it."""
     renamed = Q(state=BucketState.RENAMED) | Q(alias_of__state=BucketState.RENAMED)
     return _generations(name).exclude(renamed)
 
 
-def _tenure(generation: Bucket) -> Tenure:
+def _ownership_period(generation: Bucket) -> OwnershipPeriod:
     # A bucket outlives its deletion if it holds objects that the delete had not seen.
     deleted_hlc = None if generation.state == BucketState.DELETE_CONFLICT else generation.delete_hlc
-    return Tenure(
+    return OwnershipPeriod(
         account=generation.owner,
         created_ms=hlc.physical_ms(generation.create_hlc),
         deleted_ms=None if deleted_hlc is None else hlc.physical_ms(deleted_hlc),

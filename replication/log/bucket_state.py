@@ -2,7 +2,7 @@
 
 A row is one generation of a bucket name, from its creation to its deletion. The generations of one
 name and owner are one bucket; its home row has the objects, and the other rows are aliases of it.
-Whenever something new is known about a name, `settle` computes its rows again, so every node ends
+Whenever the facts about a name change, `recompute_bucket_rows` runs, so every node ends
 with the same buckets. `create_seq` is 0 while only the delete of a generation has arrived.
 """
 
@@ -20,10 +20,10 @@ from replication.log import registers, write_holds
 from replication.log.core.bucket_names import (
     BucketFamily,
     BucketGeneration,
-    BucketStanding,
+    FamilyState,
     conflict_name,
     delete_context,
-    families,
+    group_into_families,
 )
 from replication.log.status import selectors
 from replication.models import AppliedActor
@@ -47,7 +47,7 @@ _OTHER_INCARNATIONS = (
 )
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
-_SERVED = frozenset({BucketStanding.LIVE, BucketStanding.DELETE_CONFLICT})
+_SERVED = frozenset({FamilyState.LIVE, FamilyState.DELETE_CONFLICT})
 # In these states, an object that comes or goes may change whether the bucket is served.
 _STATES_DEPENDING_ON_OBJECTS = frozenset(
     {BucketState.DELETED, BucketState.DELETE_CONFLICT, BucketState.RENAMED}
@@ -55,13 +55,13 @@ _STATES_DEPENDING_ON_OBJECTS = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ResolvedBucket:
     """The bucket of an incarnation's objects; changes that its deletes had `seen` are dropped."""
 
     bucket: Bucket
     seen: VectorClock
 
-    def is_too_late(self, event: ReplicationEvent) -> bool:
+    def is_covered_by_delete(self, event: ReplicationEvent) -> bool:
         """Return whether a delete of the bucket had seen this event."""
         return self.seen.covers(event.actor, event.seq)
 
@@ -69,7 +69,7 @@ class Place:
         """Return whether an object that comes or goes may change whether the bucket is served."""
         return self.bucket.state in _STATES_DEPENDING_ON_OBJECTS
 
-    def drop_deleted_values(self) -> None:
+    def purge_tombstones(self) -> None:
         """Remove the tombstones of a deleted bucket, which would hide the versions that return."""
         if self.bucket.state == BucketState.DELETED:
             bucket_rows.purge_versions(self.bucket, self.seen)
@@ -86,9 +86,9 @@ def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp:
         row.create_hlc, row.created_at = stamp.hlc, clock.from_ms(hlc.physical_ms(stamp.hlc))
         row.save()
     else:
-        return _home(incarnation)
-    settle(_base_name(name, incarnation))
-    return _home(incarnation)
+        return _load_primary_row(incarnation)
+    recompute_bucket_rows(_base_name(name, incarnation))
+    return _load_primary_row(incarnation)
 
 
 def create_from_record(incarnation: str, record: Mapping[str, object]) -> None:
@@ -107,11 +107,11 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
     group = [bucket, *Bucket.objects.filter(alias_of=bucket)]
     for generation in group:
         _record_delete(generation, stamp.hlc, seen)
-    settle(base_name(bucket))
+    recompute_bucket_rows(base_name(bucket))
     return sorted(str(generation.incarnation) for generation in group)
 
 
-def context_of_delete(bucket: Bucket) -> VectorClock | None:
+def delete_context_for(bucket: Bucket) -> VectorClock | None:
     """Return what a delete of this bucket has seen, None while changes are on their way here."""
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
@@ -132,42 +132,46 @@ def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: Vec
         _record_delete(row, event.hlc, seen)
         names.add(base_name(row))
     for name in names:
-        settle(name)
+        recompute_bucket_rows(name)
 
 
-def apply_known_delete(incarnation: str, hlc: int, seen: VectorClock) -> None:
+def apply_delete_from_snapshot(incarnation: str, hlc: int, seen: VectorClock) -> None:
     """Copy a bucket's deletion from a member."""
     bucket = Bucket.objects.get(incarnation=incarnation)
     _record_delete(bucket, hlc, seen)
-    settle(base_name(bucket))
+    recompute_bucket_rows(base_name(bucket))
 
 
-def place_for(event: ReplicationEvent, record: Mapping[str, object] | None) -> Place | None:
+def resolve_bucket(
+    event: ReplicationEvent, record: Mapping[str, object] | None
+) -> ResolvedBucket | None:
     """Return the bucket of an object event, creating it if needed; None if it is unknown.
 
-    If the place `depends_on_objects`, call `settle` with its `base_name` after applying an event.
+    If it `depends_on_objects`, call `recompute_bucket_rows` on its `base_name` after each event.
     """
     generation = storage_selectors.find_generation(event.bucket_incarnation, only=True)
     if generation is not None:
-        return Place(generation, VectorClock.from_json(generation.delete_context))
+        return ResolvedBucket(generation, VectorClock.from_json(generation.delete_context))
     row = Bucket.objects.filter(incarnation=event.bucket_incarnation).first()
     if row is None or row.create_seq == 0:
         if record is None:
             return None
         create_from_record(event.bucket_incarnation, record)
-    return known_place(event.bucket_incarnation)
+    return find_known_bucket(event.bucket_incarnation)
 
 
-def known_place(incarnation: str) -> Place | None:
+def find_known_bucket(incarnation: str) -> ResolvedBucket | None:
     """Return the bucket of an incarnation, None if it is unknown; changes nothing."""
     generation = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
     if generation is None:
         return None
-    home = home_of(generation)
-    return Place(home, _seen_by_deletes([home, *Bucket.objects.filter(alias_of=home)]))
+    home = primary_row(generation)
+    return ResolvedBucket(
+        home, _merged_delete_context([home, *Bucket.objects.filter(alias_of=home)])
+    )
 
 
-def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
+def earlier_delete_context(incarnation: str) -> VectorClock:
     """Return what this region wrote to earlier buckets of the same name that were deleted here."""
     # Each batch to another region asks, and few names had an earlier bucket.
     if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
@@ -175,7 +179,7 @@ def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     generation = storage_selectors.find_generation(incarnation)
     if generation is None or generation.delete_hlc is not None:
         return VectorClock()
-    seen = _seen_by_deletes(
+    seen = _merged_delete_context(
         Bucket.objects.filter(name=generation.name, delete_hlc__lt=generation.create_hlc)
     )
     remote = AppliedActor.objects.filter(actor__in=list(seen), is_remote=True)
@@ -183,28 +187,28 @@ def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     return VectorClock({actor: seq for actor, seq in seen.items() if actor not in others})
 
 
-def _seen_by_deletes(rows: Iterable[Bucket]) -> VectorClock:
+def _merged_delete_context(rows: Iterable[Bucket]) -> VectorClock:
     seen = VectorClock()
     for generation in rows:
         seen = seen.merge(VectorClock.from_json(generation.delete_context))
     return seen
 
 
-class Places:
+class BucketResolver:
     """The buckets of a batch, each looked up once; missing ones are created from `records`."""
 
     def __init__(self, records: Mapping[str, Mapping[str, object]]) -> None:
         self._records = records
-        self._known: dict[str, Place] = {}
+        self._known: dict[str, ResolvedBucket] = {}
         # The buckets that were found and have notification rules, by incarnation.
         self.notifying: dict[str, Bucket] = {}
 
-    def find(self, event: ReplicationEvent) -> Place | None:
+    def find(self, event: ReplicationEvent) -> ResolvedBucket | None:
         """Return the bucket of an event, None if the event is too late or the bucket unknown."""
         incarnation = event.bucket_incarnation
         place = self._known.get(incarnation)
         if place is None:
-            place = place_for(event, self._records.get(incarnation))
+            place = resolve_bucket(event, self._records.get(incarnation))
             if place is None:
                 return None
             # It may have been merged with others of its name.
@@ -213,15 +217,15 @@ class Places:
             self._known[incarnation] = place
             if place.bucket.notification:
                 self.notifying[incarnation] = place.bucket
-        return None if place.is_too_late(event) else place
+        return None if place.is_covered_by_delete(event) else place
 
-    def settle(self, place: Place) -> None:
+    def recompute_if_needed(self, place: ResolvedBucket) -> None:
         """Settle a bucket after an object came or went, if that may change whether it is served."""
         if place.depends_on_objects():
-            settle(base_name(place.bucket))
-            self.forget()
+            recompute_bucket_rows(base_name(place.bucket))
+            self.clear_cache()
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Look the buckets up again, because one of them has changed."""
         self._known.clear()
 
@@ -252,7 +256,7 @@ def restore_displaced_buckets() -> None:
     for hidden in Bucket.objects.filter(state=BucketState.RENAMED, region=own):
         holder = storage_selectors.find_bucket(base_name(hidden))
         if holder is not None and all(one.region != own for one in generations(holder)):
-            commit.run(partial(settle, holder.name))
+            commit.run(partial(recompute_bucket_rows, holder.name))
 
 
 def served_since_hlc(bucket: Bucket) -> int:
@@ -263,18 +267,24 @@ def served_since_hlc(bucket: Bucket) -> int:
     )
 
 
-def settle(name: str) -> None:
+def recompute_bucket_rows(name: str) -> None:
     """Compute the rows of a name from all that is known of it."""
     similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
     known = [_generation(row, name) for row in rows.values()]
-    with_objects = [(name, one.owner) for one in families(known, ()) if _gather(one, rows)]
+    with_objects = [
+        (name, one.owner)
+        for one in group_into_families(known, ())
+        if _merge_into_primary_row(one, rows)
+    ]
     # Rows that lose the name go first: two rows must never be served under one name.
-    for family in sorted(families(known, with_objects), key=lambda f: f.standing in _SERVED):
+    for family in sorted(
+        group_into_families(known, with_objects), key=lambda f: f.standing in _SERVED
+    ):
         _write_family(family, rows, name)
 
 
-def _gather(family: BucketFamily, rows: Mapping[str, Bucket]) -> bool:
+def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) -> bool:
     """Move the objects of a bucket to its home row; return whether readers see any.
 
     What its deletes had seen is removed, unless the bucket is gone.
@@ -303,15 +313,15 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
     undeleted = [
         generation for generation in family.incarnations if not rows[generation].delete_hlc
     ]
-    shown_name = family.name if family.standing == BucketStanding.RENAMED else name
+    shown_name = family.name if family.standing == FamilyState.RENAMED else name
     # The settings may change with the generations that count.
     Bucket.objects.filter(pk=home.pk).update(
         name=shown_name,
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        writes_held_for=write_holds.held_for(shown_name, family.owner),
-        **registers.in_bucket_row(
+        writes_held_for=write_holds.holding_region(shown_name, family.owner),
+        **registers.bucket_row_columns(
             [f"bucket:{generation}" for generation in undeleted or [family.home]]
         ),
     )
@@ -348,11 +358,11 @@ def _record_delete(bucket: Bucket, hlc: int, seen: VectorClock) -> None:
     bucket.save(update_fields=["delete_hlc", "delete_context"])
 
 
-def _home(incarnation: str) -> Bucket:
-    return home_of(Bucket.objects.select_related("alias_of").get(incarnation=incarnation))
+def _load_primary_row(incarnation: str) -> Bucket:
+    return primary_row(Bucket.objects.select_related("alias_of").get(incarnation=incarnation))
 
 
-def home_of(bucket: Bucket) -> Bucket:
+def primary_row(bucket: Bucket) -> Bucket:
     return bucket.alias_of or bucket
 
 

@@ -13,7 +13,7 @@ from replication.core.events import (
     EventKind,
     ReplicationEvent,
 )
-from replication.core.filters import Facts
+from replication.core.filters import ObjectProperties
 from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
 from rs3gw.storage.core.attribute_merging import (
@@ -59,7 +59,7 @@ ATTRIBUTE_NAMES = {kind: name for name, kind in ATTRIBUTE_KINDS.items()}
 KEY_KINDS = OBJECT_KINDS | ATTRIBUTE_NAMES.keys()
 
 
-def entry_event(
+def event_from_entry(
     entry: Entry, bucket: Bucket, *, origin_region: str, changes: Iterable[Attribute] = ()
 ) -> ReplicationEvent:
     """Return the event that reports an index entry, with the entry's own dot and context.
@@ -69,7 +69,7 @@ def entry_event(
     has_bytes = not entry.is_tombstone and not entry.is_delete_marker
     payload = _payload(entry) if has_bytes else _delete_payload(entry)
     if changes:
-        payload |= _changes(changes)
+        payload |= _attributes_payload(changes)
     if entry.settles:
         payload["settles"] = entry.settles.to_json()
     if entry.placing != HERE:
@@ -115,18 +115,20 @@ def placing_of(event: ReplicationEvent) -> int:
     return found if isinstance(found, int) and 0 <= found < 2**63 else HERE
 
 
-def _changes(attributes: Iterable[Attribute]) -> dict[str, object]:
+def _attributes_payload(attributes: Iterable[Attribute]) -> dict[str, object]:
     found = [[a.name, dict(a.value), a.stamp.actor, a.stamp.seq, a.stamp.hlc] for a in attributes]
     return {"changes": found} if found else {}
 
 
-def with_changes(event: ReplicationEvent, changes: Iterable[Attribute]) -> ReplicationEvent:
+def with_changed_attributes(
+    event: ReplicationEvent, changes: Iterable[Attribute]
+) -> ReplicationEvent:
     """Return the event of an entry with these changed attributes instead of its own."""
     payload = {name: value for name, value in event.payload.items() if name != "changes"}
-    return replace(event, payload=payload | _changes(changes))
+    return replace(event, payload=payload | _attributes_payload(changes))
 
 
-def event_changes(event: ReplicationEvent) -> list[Attribute]:
+def changed_attributes(event: ReplicationEvent) -> list[Attribute]:
     """Return the changed attributes that the event of an entry carries."""
     changes: list[list[Any]] = event.payload.get("changes", [])
     return [
@@ -148,12 +150,12 @@ def _delete_payload(entry: Entry) -> dict[str, object]:
     if headers := entry.headers.to_json():
         headers.pop(TIER, None)
         payload["headers"] = headers
-    if facts := _facts(entry):
+    if facts := _properties_payload(entry):
         payload["was"] = facts
     return payload
 
 
-def _facts(entry: Entry) -> dict[str, object]:
+def _properties_payload(entry: Entry) -> dict[str, object]:
     headers = entry.headers
     facts: dict[str, object] = {
         "size": entry.size_bytes,
@@ -166,9 +168,9 @@ def _facts(entry: Entry) -> dict[str, object]:
     return {name: fact for name, fact in facts.items() if fact}
 
 
-def facts_of_entry(entry: Entry) -> Facts:
+def entry_properties(entry: Entry) -> ObjectProperties:
     """Return the properties of an entry that rules select by."""
-    return Facts(
+    return ObjectProperties(
         key=entry.key,
         tags=entry.headers.tags,
         size_bytes=entry.size_bytes,
@@ -200,7 +202,7 @@ def _payload(entry: Entry) -> dict[str, object]:
     return payload
 
 
-def event_entry(event: ReplicationEvent, bucket: Bucket) -> Entry:
+def entry_from_event(event: ReplicationEvent, bucket: Bucket) -> Entry:
     """Return the index entry that an object event reports.
 
     Raises:
@@ -282,7 +284,7 @@ def attribute_event(
             "of_actor": entry.actor,
             "of_seq": entry.seq,
             "value": dict(attribute.value),
-            "was": _facts(entry),
+            "was": _properties_payload(entry),
             **({"of_replica": True} if is_replica or entry.is_stand_in else {}),
             **({OF_ORIGINAL: [written.actor, written.seq]} if entry.is_stand_in else {}),
         },
@@ -290,7 +292,7 @@ def attribute_event(
     )
 
 
-def event_attribute(event: ReplicationEvent) -> tuple[VersionDot, Attribute]:
+def attribute_from_event(event: ReplicationEvent) -> tuple[VersionDot, Attribute]:
     """Return the version whose attribute an event changes, and the attribute.
 
     Raises:

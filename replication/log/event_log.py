@@ -65,14 +65,14 @@ def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
     )
 
 
-def take_out(event: ReplicationEvent) -> None:
+def remove_event(event: ReplicationEvent) -> None:
     """Delete the earlier state of a change from the log, before the later one is appended."""
     ReplicationEventRecord.objects.filter(actor=event.actor, seq=event.seq).delete()
 
 
 def read_after(shard: int, position: int, limit: int) -> list[LogEntry]:
     """Return up to `limit` entries of a shard behind `position`, in order."""
-    return _entries(database.fetch_all(_AFTER, (shard, position, limit)))
+    return _entries_from_rows(database.fetch_all(_AFTER, (shard, position, limit)))
 
 
 def read_rows(row_ids: Sequence[int]) -> list[LogEntry]:
@@ -80,10 +80,10 @@ def read_rows(row_ids: Sequence[int]) -> list[LogEntry]:
     if not row_ids:
         return []
     marks = ", ".join(["%s"] * len(row_ids))
-    return _entries(database.fetch_all(f"{_BY_ID}({marks}) ORDER BY id", row_ids))
+    return _entries_from_rows(database.fetch_all(f"{_BY_ID}({marks}) ORDER BY id", row_ids))
 
 
-def logged(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
+def logged_dots(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
     """Return which of these events, at most a few hundred, are in the log."""
     wanted = sorted(set(dots))
     if not wanted:
@@ -105,7 +105,7 @@ def find(event: ReplicationEvent) -> LogEntry | None:
         "WHERE bucket = %s AND key = %s AND kind = %s ORDER BY hlc DESC LIMIT 100"
     )
     found = database.fetch_all(statement, (event.bucket, event.key, str(event.kind)))
-    for entry in _entries(found):
+    for entry in _entries_from_rows(found):
         if entry.event.payload.get("etag") == event.payload.get("etag"):
             return entry
     return None
@@ -116,7 +116,7 @@ def last_position(shard: int) -> int:
     return 0 if row is None else int(row[0])
 
 
-def position_confirmed(shard: int, cursor: int, actor: int, frontier: int) -> int:
+def confirmed_position(shard: int, cursor: int, actor: int, frontier: int) -> int:
     """Return the position up to which a peer has everything, given its frontier of one writer.
 
     The first entry that the frontier does not cover ends it.
@@ -134,13 +134,13 @@ def position_confirmed(shard: int, cursor: int, actor: int, frontier: int) -> in
     return max(cursor, int(row[0])) if row is not None and row[0] is not None else cursor
 
 
-def _entries(found: Sequence[database.Row]) -> list[LogEntry]:
+def _entries_from_rows(found: Sequence[database.Row]) -> list[LogEntry]:
     # Parsing one long text takes half the time of many short ones.
     payloads = json.loads(f"[{','.join([row[18] for row in found])}]")
-    return list(map(_entry, found, payloads))
+    return list(map(_entry_from_row, found, payloads))
 
 
-def _entry(row: database.Row, payload: Mapping[str, Any]) -> LogEntry:
+def _entry_from_row(row: database.Row, payload: Mapping[str, Any]) -> LogEntry:
     event = ReplicationEvent(
         actor=row[3],
         seq=row[4],

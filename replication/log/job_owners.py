@@ -35,7 +35,7 @@ def is_of_former_owner(job: CopyJob) -> bool:
     return bucket_status(job) is BucketStatus.OTHER_OWNER
 
 
-def loss_of(job: CopyJob) -> str:
+def lost_bucket_message(job: CopyJob) -> str:
     """Return a sentence if a job has lost its bucket, else ""."""
     status = bucket_status(job)
     return describe(status, job.bucket, owner_of(job)) if status.is_lost else ""

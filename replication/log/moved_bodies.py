@@ -29,7 +29,7 @@ _ON_DISKS = (
 _ONE_MOVED = f"SELECT actor, seq FROM ({_VERSIONS}) n WHERE {_MOVED} LIMIT 1"  # noqa: S608
 
 
-def belongs_on_disks(sha256: str) -> bool:
+def is_needed_on_disk(sha256: str) -> bool:
     """Return whether anything that was not moved needs a body: objects share equal bodies."""
     return database.fetch_one(_ON_DISKS, (sha256, sha256, _HAS_UID, sha256, sha256)) is not None
 
@@ -40,6 +40,6 @@ def moved_version(sha256: str) -> tuple[int, int] | None:
     return None if found is None else (found[0], found[1])
 
 
-def mark_of(actor: int, seq: int) -> Mark:
+def tier_mark(actor: int, seq: int) -> Mark:
     found = VersionAttribute.objects.filter(actor=actor, seq=seq, name=TIER).first()
     return Mark.from_json({} if found is None else found.value)

@@ -88,12 +88,12 @@ def sender_of(request: SignedRequest) -> applier.Sender:
     return applier.Sender(node_id=caller.node_id, region=caller.region)
 
 
-def _refuse(status: int, code: str, message: str) -> JsonResponse:
+def _error_response(status: int, code: str, message: str) -> JsonResponse:
     return JsonResponse({"code": code, "message": message}, status=status)
 
 
 def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
-    response = _refuse(429, code, message)
+    response = _error_response(429, code, message)
     response["Retry-After"] = str(seconds)
     return response
 
@@ -103,18 +103,18 @@ def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
 def events(request: SignedRequest) -> HttpResponse:
     """Apply a batch of events and answer with the result of each."""
     if request.method != EVENTS.method:
-        return _refuse(405, "MethodNotAllowed", "Send a batch with POST.")
+        return _error_response(405, "MethodNotAllowed", "Send a batch with POST.")
     if not _apply_slots.acquire(blocking=False):
         REFUSED.inc()
         message = "This node is applying too many batches. Retry later with smaller ones."
         return _retry_later("Busy", message, BATCH_RETRY_SECONDS)
     try:
-        return _apply(request)
+        return _apply_batch_request(request)
     finally:
         _apply_slots.release()
 
 
-def _apply(request: SignedRequest) -> HttpResponse:
+def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     sender = sender_of(request)
     is_member = sender.is_member()
     try:
@@ -123,9 +123,9 @@ def _apply(request: SignedRequest) -> HttpResponse:
             body = _decode_batch_frames(body, sender.region)
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
-        return _refuse(400, "MalformedBatch", str(error))
-    if is_member and member_progress.is_outdated(sender.node_id):
-        return _refuse(
+        return _error_response(400, "MalformedBatch", str(error))
+    if is_member and member_progress.is_evicted_or_removed(sender.node_id):
+        return _error_response(
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
         )
     if not is_member:
@@ -159,14 +159,14 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
         MalformedBatch: It is larger than a batch can be.
     """
     decoded = bytearray()
-    for chunk in frames.decode([body], about=event_transport.ABOUT_EVENTS, keys=_keys_of(region)):
+    for chunk in frames.decode([body], about=event_transport.ABOUT_EVENTS, keys=_link_keys(region)):
         decoded += chunk
         if len(decoded) > DECODED_BYTES_MAX:
             raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
     return bytes(decoded)
 
 
-def _keys_of(region: str) -> Iterator[LinkKey]:
+def _link_keys(region: str) -> Iterator[LinkKey]:
     """Yield the keys that a region may use; they are read only if its stream is encrypted."""
     yield from map(LinkKey.of, region_hooks.accepted_secrets(region))
 
@@ -198,35 +198,35 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
     if not _SHA256.match(sha256):
-        return _refuse(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
+        return _error_response(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
     if request.method == "PUT":
-        return _take_blob(request, sha256)
+        return _receive_blob(request, sha256)
     if sender_of(request).is_member() and request.method == "GET":
-        return _give_blob(request, sha256)
-    return _refuse(403, "Forbidden", "Only members of this region may read bodies.")
+        return _serve_blob(request, sha256)
+    return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
 
 
-def _take_blob(request: SignedRequest, sha256: str) -> HttpResponse:
+def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store a body, or with `?from=` the rest of one whose transfer was interrupted."""
     start = parse_count(request.GET.get("from", ""))
     stream = request.META["wsgi.input"]
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
     if request.content_type == event_transport.CONTENT_TYPE:
-        about = event_transport.about_body(sha256, start or 0)
-        chunks = frames.decode(chunks, about=about, keys=_keys_of(sender_of(request).region))
+        about = event_transport.body_stream_label(sha256, start or 0)
+        chunks = frames.decode(chunks, about=about, keys=_link_keys(sender_of(request).region))
     try:
         if start is None:
-            return _take_whole(sha256, chunks)
+            return _receive_whole(sha256, chunks)
         return _receive_rest(sha256, start, chunks)
     except BrokenStream as error:
-        return _refuse(400, "BrokenStream", str(error))
+        return _error_response(400, "BrokenStream", str(error))
 
 
-def _take_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
+def _receive_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     staged = blobs.stage_stored(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
-        return _refuse(422, "BadDigest", "The bytes do not match the hash in the path.")
+        return _error_response(422, "BadDigest", "The bytes do not match the hash in the path.")
     inline = staged.inline
     if inline is not None:
         commit.run(lambda: rows.upsert_inline(sha256, inline))
@@ -240,19 +240,19 @@ def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpRespo
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
-        return _refuse(422, error.code, error.message)
+        return _error_response(422, error.code, error.message)
 
 
-def _give_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
+def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     stored = blobs.open_held(sha256)
     if stored is None:
-        return _refuse(404, BodyMissing.code, "This node does not hold that body.")
+        return _error_response(404, BodyMissing.code, "This node does not hold that body.")
     size_bytes = stored.size_bytes
     wanted = parse_count(request.GET.get("size", ""))
     if wanted is not None and wanted != size_bytes:
         stored.close()
-        bodies.suspect_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
-        return _refuse(404, BodyMissing.code, "This node's copy of that body is damaged.")
+        bodies.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
+        return _error_response(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
     start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)
     length = max(0, min(end, size_bytes - 1) - start + 1)

@@ -33,11 +33,11 @@ class Gate(Protocol):
 
 
 # The regions that share settings with this one.
-with_shared_settings: Slot[[], Sequence[str]] = Slot()
+regions_sharing_settings: Slot[[], Sequence[str]] = Slot()
 # Returns a test of whether an event changes a setting that is shared with a region.
-shared_events: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
+shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
 # Starts a job that copies everything to a region again.
-copy_again: Slot[[str], object] = Slot()
+start_resync: Slot[[str], object] = Slot()
 # The secrets that a region may sign and encrypt with.
 accepted_secrets: Slot[[str], Sequence[str]] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()

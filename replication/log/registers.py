@@ -45,7 +45,7 @@ def is_defined(scope: str) -> bool:
     return scope.partition(":")[0] in _scopes
 
 
-def replicated() -> QuerySet[Register]:
+def replicated_registers() -> QuerySet[Register]:
     """Return the registers that all nodes of the region have in common."""
     of_node = [name for name, setting in SETTINGS.items() if setting.scope is Scope.NODE]
     return Register.objects.exclude(scope__startswith="bucket:", name__in=of_node)
@@ -70,7 +70,7 @@ def read_newest(scopes: Iterable[str], name: str) -> Value:
     return None if newest is None or newest.is_deleted else newest.value
 
 
-def in_bucket_row(scopes: Iterable[str]) -> dict[str, str]:
+def bucket_row_columns(scopes: Iterable[str]) -> dict[str, str]:
     """Return the columns of a bucket's row, from the scopes of its incarnations that count."""
     values = read_all(scopes)
     texts = {
@@ -95,7 +95,7 @@ def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:
     }
 
 
-def write_on_this_node(scope: str, name: str, value: Value, author: str) -> None:
+def write_local(scope: str, name: str, value: Value, author: str) -> None:
     """Write a register that is not replicated, in the caller's transaction."""
     write(scope, name, value, stamp=Stamp(0, 0, hlc_of(scope, name) + 1), author=author)
 

@@ -17,7 +17,7 @@ from replication.models import Delivery
 
 
 @dataclass(frozen=True, slots=True)
-class Parcel:
+class OutgoingEvent:
     """An event of the log on its way to a destination.
 
     Attributes:
@@ -35,7 +35,7 @@ class Parcel:
 
 
 # Events that are sent after their lane has passed them, with their rows.
-Retries = Sequence[tuple[Delivery, Parcel]]
+Retries = Sequence[tuple[Delivery, OutgoingEvent]]
 # Sends a batch; returns the bytes sent and the result of each event.
 Send = Callable[[], tuple[int, list[ItemResult]]]
 
@@ -45,7 +45,7 @@ class Original:
     """An object of this region that its copy should match; `item` has its key in the copy."""
 
     item: Item
-    parcel: Parcel
+    parcel: OutgoingEvent
 
 
 class Sender(Protocol):
@@ -57,7 +57,7 @@ class Sender(Protocol):
     def canary(self, data: bytes) -> None:
         """Write, read back and remove a few bytes; raise `PeerError` if they have changed."""
 
-    def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
+    def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Send events with their bodies; return the bytes sent and the result of each event.
 
         Bodies go through `throttling.paced`, which keeps them within the bandwidth limits.
@@ -69,7 +69,7 @@ class Sender(Protocol):
 
 
 # Returns what to send for an event, None if the destination does not get it.
-Select = Callable[[LogEntry], Parcel | None]
+Select = Callable[[LogEntry], OutgoingEvent | None]
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from typing import Any, ClassVar
 
 from django.db import models
 
-from replication.core.job_state import seconds_left, share_done
+from replication.core.job_state import percent_done, seconds_left
 from rs3gw.storage.fields import KeyField
 
 SAMPLE_MAX = 20
@@ -59,7 +59,7 @@ class Job(models.Model):
     @property
     def percent(self) -> int:
         done, total = (getattr(self, name) for name in self.AMOUNTS)
-        return share_done(done, total, is_over=self.state == JobState.DONE)
+        return percent_done(done, total, is_over=self.state == JobState.DONE)
 
     @property
     def seconds_left(self) -> float | None:

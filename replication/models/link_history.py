@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from replication.core.link_figures import Figures
+from replication.core.link_figures import LinkStats
 from replication.models.log import DestinationKind
 
 
@@ -12,7 +12,7 @@ class Span(models.TextChoices):
 
 
 class Sample(models.Model):
-    """The `replication.core.link_figures.Figures` of a span of time that began `at`."""
+    """The `replication.core.link_figures.LinkStats` of a span of time that began `at`."""
 
     span = models.CharField(max_length=7, choices=Span.choices)
     at = models.DateTimeField()
@@ -27,8 +27,8 @@ class Sample(models.Model):
     class Meta:
         abstract = True
 
-    def to_figures(self) -> Figures:
-        return Figures(**{name: getattr(self, name) for name in Figures.__dataclass_fields__})
+    def to_figures(self) -> LinkStats:
+        return LinkStats(**{name: getattr(self, name) for name in LinkStats.__dataclass_fields__})
 
 
 class LinkSample(Sample):

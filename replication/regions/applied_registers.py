@@ -44,12 +44,12 @@ def apply_setting(name: str, value: registers.Value) -> None:
     bucket = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
     if bucket is None:
         return
-    home = bucket_state.home_of(bucket)
+    home = bucket_state.primary_row(bucket)
     scopes = [
         f"{BUCKET_SCOPE}:{one.incarnation}" for one in bucket_state.undeleted_generations(home)
     ]
     Bucket.objects.filter(pk=home.pk).update(
-        settings_revision=F("settings_revision") + 1, **registers.in_bucket_row(scopes)
+        settings_revision=F("settings_revision") + 1, **registers.bucket_row_columns(scopes)
     )
 
 
@@ -117,4 +117,4 @@ def apply_limit(name: str, value: registers.Value) -> None:
                 "changed_by": str(value.get("changed_by", "")),
             },
         )
-    throttling.forget_limits()
+    throttling.clear_limit_cache()

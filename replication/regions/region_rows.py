@@ -7,7 +7,7 @@ from typing import Any
 from django.conf import settings
 
 from replication.core.pause import Pause
-from replication.core.rules import OPTION_NAMES, matches_more
+from replication.core.rules import OPTION_NAMES, may_select_more
 from replication.log.sending import lanes, link_breakers, paused_rules
 from replication.models import (
     BucketReplicationConfig,
@@ -47,7 +47,7 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
             "pause": None if is_enabled else pause.to_json(),
         },
     )
-    link_breakers.probe_soon(link_breakers.of_region(name))
+    link_breakers.probe_soon(link_breakers.region_key(name))
 
 
 def _rs3gw_fields(value: Value) -> dict[str, object]:
@@ -131,11 +131,11 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     for shard in range(clock_shards.shard_count()):
         # What is written here from now on comes after the edit, whatever the clocks say.
         rows.observe_clock(shard, hlc.pack(places_since_ms))
-    paused_rules.follow(rule)
-    if matches_more(former, rule.to_rule()):
+    paused_rules.apply_pause_state(rule)
+    if may_select_more(former, rule.to_rule()):
         lanes.restart_region_lanes(region.name, rule.bucket)
     if rule.is_enabled:
-        link_breakers.probe_soon(link_breakers.of_region(region.name))
+        link_breakers.probe_soon(link_breakers.region_key(region.name))
 
 
 def credentials_of(region: ReplicationRegion) -> tuple[str, str]:

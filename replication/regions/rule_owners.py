@@ -60,7 +60,7 @@ def owner_in(name: str, home: str, value: Value) -> str:
 def binding_to_save(stored: BucketReplicationConfig | None, bucket: str, now_ms: int) -> Binding:
     """Return the binding of a rule that is saved; only another bucket gives it a new one."""
     if stored is None or stored.bucket != bucket:
-        return Binding(bucket_owners.present_owner(bucket) or "", now_ms)
+        return Binding(bucket_owners.current_owner(bucket) or "", now_ms)
     value = registers.read(*register_of(Share.RULES, stored.name, stored.home)) or {}
     binding = binding_in(stored.name, stored.home, value)
     return Binding(binding.account or account_of(stored.owner), binding.since_ms)

@@ -148,11 +148,11 @@ def _advance(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
         known.is_over = True
     elif known.has_to_ask:
         theirs = _ask(
-            peers, selectors.applied(), is_enough=lambda answers: len(answers) >= len(peers)
+            peers, selectors.applied_ranges(), is_enough=lambda answers: len(answers) >= len(peers)
         )
-        known.record(selectors.applied(), theirs, clock.monotonic())
+        known.record(selectors.applied_ranges(), theirs, clock.monotonic())
     else:
-        known.settle(selectors.applied(), clock.monotonic())
+        known.settle(selectors.applied_ranges(), clock.monotonic())
 
 
 _watch = _Watch()
@@ -191,7 +191,7 @@ def refresh(bucket: Bucket, key: str) -> None:
     wanted = set(known.holders) if known is not None else set()
     if not wanted:
         wanted = {node.node_id for node in cluster_selectors.routable() if not node.is_self}
-    quorum_reads.refresh(bucket, key, is_enough=wanted.issubset)
+    quorum_reads.refresh_key(bucket, key, is_enough=wanted.issubset)
 
 
 # --- listings that ask a majority ----------------------------------------------------------------
@@ -204,7 +204,7 @@ def wait_for_confirmed() -> None:
         ReadRefused: Too few members answer, or the changes do not arrive in `WAIT_SECONDS_MAX`.
     """
     peers = cluster_selectors.registered_peers()
-    own = selectors.applied()
+    own = selectors.applied_ranges()
     answers = _ask(peers, own, is_enough=_is_majority)
     if not _is_majority(answers):
         raise ReadRefused
@@ -212,10 +212,10 @@ def wait_for_confirmed() -> None:
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while lack and clock.monotonic() < deadline:
         clock.sleep(quorum_reads.TOKEN_POLL_SECONDS)
-        lack = still_lacking(lack, selectors.applied())
+        lack = still_lacking(lack, selectors.applied_ranges())
     if not lack:
         return
-    own = selectors.applied()
+    own = selectors.applied_ranges()
     answers = _ask(peers, own, is_enough=lambda answers: len(answers) >= len(peers))
     lack = lack_of(own, answers, lambda holders: _may_be_confirmed(holders, answers))
     if lack:
@@ -243,7 +243,7 @@ def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> boo
 
 
 def _ask(
-    peers: Sequence[NodeInfo], own: Applied, *, is_enough: quorum_reads.Enough
+    peers: Sequence[NodeInfo], own: Applied, *, is_enough: quorum_reads.QuorumCheck
 ) -> dict[str, Applied]:
     """Return what members have applied, including members that failed a moment ago."""
     endpoint, query = FRONTIER.parsed_by(_applied_in), FrontierQuery(ranges=digest_of(own))
@@ -252,7 +252,7 @@ def _ask(
 
 def answer(known_digest: str) -> dict[str, object]:
     """Return what this node has applied, as JSON; nothing if the asking node has the same."""
-    own = selectors.applied()
+    own = selectors.applied_ranges()
     if digest_of(own) == known_digest:
         return {}
     return {str(actor): [ranges.frontier, ranges.islands] for actor, ranges in own.items()}

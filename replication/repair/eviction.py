@@ -167,7 +167,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
         _apply_evictions(node, dict(section.get("evicted", {})))
         _apply_skips(node, dict(section.get("skipped", {})))
         if node.node_id not in member_progress.evicted_ids():
-            member_progress.save_reported(node, section)
+            member_progress.save_reported_progress(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
         logger.warning("%s sent malformed frontiers", node_id)
 
@@ -283,15 +283,15 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         _decide(row, QuarantineOutcome.ACCEPTED, author)
         bucket = _target_bucket(row)
-        entry = entries.event_entry(event, bucket)
+        entry = entries.entry_from_event(event, bucket)
         own = identity.load().node_id
         entry = replace(entry, origin_node=own, origin_region=settings.RS3GW_REGION)
         stored = versions.write_entry(entry, stamp=stamp, inline=None)
-        written = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+        written = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
         event_log.append(written, shard=shard, position=position)
         return written
 
-    write_modes.complete(commit.run(change), shard=shard)
+    write_modes.replicate_and_wait(commit.run(change), shard=shard)
 
 
 def _target_bucket(row: QuarantinedVersion) -> Bucket:

@@ -79,17 +79,17 @@ def waiting() -> list[int]:
 
 
 def join(batch: Batch) -> None:
-    """Merge entries of another node as `backfill.join` does, and repair damaged rows in their way.
+    """Merge remote entries like `backfill.merge_entries`, and repair damaged rows in their way.
 
     Raises:
         EntryDamaged: One cannot be repaired now.
     """
     try:
-        backfill.join(batch)
+        backfill.merge_entries(batch)
     except EntryDamaged as error:
         if not repair_rows(error.row_id):
             raise
-        backfill.join(batch)
+        backfill.merge_entries(batch)
 
 
 def repair_dots(dots: Sequence[tuple[int, int]]) -> None:
@@ -158,7 +158,7 @@ def is_text(value: object) -> bool:
 
 def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
     """Return what members hold under the dots of damaged rows, and of their key."""
-    members = link_breakers.not_skipped(
+    members = link_breakers.usable_members(
         node for node in cluster_selectors.routable() if not node.is_self
     )
     dots = Dots(dots=[(row[4], row[5]) for row in damaged])
@@ -194,7 +194,7 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
     if is_text(key):
         versions.show_latest(bucket_id, key, rows.read_siblings(bucket_id, key))
     for batch in batches:
-        backfill.join_page(batch)
+        backfill.merge_page(batch)
 
 
 def _quarantine(row: database.Row) -> None:

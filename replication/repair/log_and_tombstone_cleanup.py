@@ -24,10 +24,10 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
 from replication.log import bucket_owners, bucket_state
 from replication.log.core.applied_by_all import (
+    BacklogLimits,
     CommonProgress,
-    Limits,
-    exceeded,
-    forgettable,
+    collectable_siblings,
+    exceeded_limit,
     remote_writers,
 )
 from replication.log.core.applied_sequences import AppliedRanges
@@ -99,7 +99,7 @@ def _reset() -> None:
 
 def forget_tombstones() -> int:
     """Delete settled tombstones that are old enough; return how many."""
-    region = member_progress.of_region()
+    region = member_progress.region_progress()
     if region.blocked_because:
         logger.debug("tombstones cannot be cleaned up: %s", region.blocked_because)
         return 0
@@ -149,7 +149,10 @@ def _forget_versions(
         # A damaged row keeps its own key from being cleaned up, but not the other keys.
         with suppress(EntryDamaged):
             return versions.forget_values(
-                bucket_id, key, version_id, lambda values: forgettable(values, may_go, pick)
+                bucket_id,
+                key,
+                version_id,
+                lambda values: collectable_siblings(values, may_go, pick),
             )
         return 0
 
@@ -160,7 +163,7 @@ def tidy() -> None:
     """Delete obsolete rows other than object versions; runs periodically."""
     eviction.end_settled()
     member_progress.forget_former_members()
-    region = member_progress.of_region()
+    region = member_progress.region_progress()
     _close_remote_gaps(region)
     if not region.blocked_because:
         count("buckets", _forget_buckets(region.common))
@@ -195,7 +198,7 @@ def _close_remote_gaps(region: RegionProgress) -> None:
 
 def _forget_attributes(before: int) -> int:
     """Delete the attribute changes of versions that are gone for good."""
-    applied = selectors.applied()
+    applied = selectors.applied_ranges()
     removed = checked = after = 0
     while checked < ATTRIBUTES_MAX:
         orphans = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
@@ -266,7 +269,7 @@ def _may_be_named_again(bucket: Bucket) -> bool:
     name = bucket_state.base_name(bucket)
     is_remote = bucket.region != settings.RS3GW_REGION
     renamed = Bucket.objects.filter(state=BucketState.RENAMED, name__startswith=name)
-    return is_remote or bucket_owners.is_referred_to(name) or renamed.exists()
+    return is_remote or bucket_owners.is_name_referenced(name) or renamed.exists()
 
 
 def _remove_entries(bucket: Bucket) -> bool:
@@ -287,7 +290,7 @@ def _remove_bucket(bucket: Bucket) -> int:
     BucketFarewell.objects.filter(pk=bucket.pk).delete()
     Register.objects.filter(scope=f"bucket:{bucket.incarnation}").delete()
     bucket.delete()
-    bucket_state.settle(name)
+    bucket_state.recompute_bucket_rows(name)
     return 1
 
 
@@ -303,9 +306,9 @@ def trim_log(*, before: datetime) -> int:
     cursors = dict(
         active.values("shard").annotate(least=Min("cursor")).values_list("shard", "least")
     )
-    for shard, floor in paused_rules.floors().items():
+    for shard, floor in paused_rules.retention_floors().items():
         cursors[shard] = min(cursors.get(shard, floor), floor)
-    stable = member_progress.of_region().common.stable
+    stable = member_progress.region_progress().common.stable
     deleted = 0
     for shard, actor in list(ClockShard.objects.values_list("shard", "actor")):
         # For events of remote regions that this node passes on, only the lanes count: a remote
@@ -363,7 +366,7 @@ def enforce_limits() -> None:
 
 def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
     prefix = "RS3GW_OUTBOX_MAX" if kind == DestinationKind.MEMBER else "RS3GW_REGION_OUTBOX_MAX"
-    limits = Limits(
+    limits = BacklogLimits(
         events=getattr(settings, f"{prefix}_EVENTS"),
         size_bytes=getattr(settings, f"{prefix}_BYTES"),
         age_seconds=getattr(settings, f"{prefix}_AGE_SECONDS"),
@@ -371,7 +374,7 @@ def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
     # One refused bucket must not stop the link for all others.
     refused = failures.refused_counts()
     events = sum(status.pending + status.retrying + status.parked for status in link)
-    return exceeded(
+    return exceeded_limit(
         limits,
         events=events - sum(refused.get(status.lane.pk, 0) for status in link),
         size_bytes=sum(status.pending_bytes for status in link),

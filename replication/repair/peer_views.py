@@ -70,7 +70,7 @@ class HasNoVote(RequestRefused):
 
 
 def _require_current(caller: Caller) -> None:
-    if member_progress.is_outdated(caller.node_id):
+    if member_progress.is_evicted_or_removed(caller.node_id):
         raise Outdated
 
 
@@ -85,7 +85,7 @@ def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
 @serve(ENTRIES_BY_WRITER)
 def entries_by_writer(_: Caller, query: WriterQuery) -> bytes:
     """Return a page of one writer's changes that are still in the index."""
-    return backfill.encode_written(query["actor"], query["after_seq"], query["after"])
+    return backfill.encode_writer_page(query["actor"], query["after_seq"], query["after"])
 
 
 @serve(HELD_BODIES)
@@ -143,7 +143,7 @@ def frontier(caller: Caller, query: FrontierQuery) -> dict[str, Any]:
     applied = selectors.highest_applied() if "highest" in query else selectors.frontiers()
     answer: dict[str, Any] = {str(actor): seq for actor, seq in applied.items()}
     if "told" in query and caller.is_member:
-        answer["told"] = member_progress.last_reported(caller.node_id, query["told"])
+        answer["told"] = member_progress.last_reported_frontiers(caller.node_id, query["told"])
     return answer
 
 
@@ -154,7 +154,7 @@ def entry_page(_: Caller, query: PageQuery) -> bytes:
 
 @serve(ENTRIES_BY_DOT)
 def entries_by_dot(_: Caller, request: Dots) -> bytes:
-    return backfill.encode_dots(request["dots"][:DOTS_AT_ONCE])
+    return backfill.encode_entries_by_dot(request["dots"][:DOTS_AT_ONCE])
 
 
 def _merge_batch(caller: Caller, batch: bytes) -> None:
@@ -185,7 +185,7 @@ def read_registers(_: Caller, query: RegisterQuery) -> ControlSnapshot:
 def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
     _require_current(caller)
     with parsing_request():
-        backfill.join_control(snapshot)
+        backfill.merge_control_snapshot(snapshot)
 
 
 @serve(READ_KEY)
@@ -193,7 +193,7 @@ def read_key(_: Caller, request: KeyRequest) -> bytes:
     if not cluster_selectors.has_vote():
         raise HasNoVote
     bucket = storage_selectors.find_bucket(request["bucket"])
-    return quorum_reads.answer(bucket, request["key"], request["digest"])
+    return quorum_reads.encode_key_response(bucket, request["key"], request["digest"])
 
 
 @serve(CLAIM_KEY)

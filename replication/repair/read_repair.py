@@ -84,9 +84,9 @@ def seek_missing_key(bucket: Bucket, key: str) -> bool:
     peers = _members_to_ask()
     if not peers:
         return False
-    request, endpoint = quorum_reads.question_about(bucket, key), quorum_reads.DIFFERING_VERSIONS
+    request, endpoint = quorum_reads.key_request(bucket, key), quorum_reads.DIFFERING_VERSIONS
     replies = call_many(
-        link_breakers.not_skipped(peers), endpoint, request, timeout_seconds=ASK_SECONDS
+        link_breakers.usable_members(peers), endpoint, request, timeout_seconds=ASK_SECONDS
     )
     taken = [_take_key(batch) for batch in replies.answers.values() if batch is not None]
     return _count("key", is_found=any(taken))
@@ -94,7 +94,7 @@ def seek_missing_key(bucket: Bucket, key: str) -> bool:
 
 def _take_key(batch: Batch) -> bool:
     if batch.events:
-        backfill.join(batch)
+        backfill.merge_entries(batch)
     return bool(batch.events)
 
 
@@ -108,7 +108,7 @@ def seek_missing_bucket(name: str) -> bool:
         return False
     query = RegisterQuery(bucket=name)
     replies = call_many(
-        link_breakers.not_skipped(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
+        link_breakers.usable_members(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
     )
     taken = [_take_bucket(snapshot) for snapshot in replies.answers.values()]
     return _count("bucket", is_found=any(taken))
@@ -118,7 +118,7 @@ def _take_bucket(snapshot: ControlSnapshot) -> bool:
     """Merge what a member knows of a bucket; return whether it knows any."""
     try:
         if snapshot["buckets"]:
-            backfill.join_control(snapshot)
+            backfill.merge_control_snapshot(snapshot)
         return bool(snapshot["buckets"])
     except PARSE_ERRORS as error:
         logger.warning("a member sent an unreadable answer about a bucket: %r", error)
@@ -137,12 +137,12 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
         ReadRefused: Too few members answer, and the bucket's reads ask a majority, or this node was
             away and has not caught up yet.
     """
-    if bucket_consistency.of(bucket).read == ReadMode.QUORUM:
-        quorum_reads.refresh(bucket, key)
+    if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
+        quorum_reads.refresh_key(bucket, key)
     elif not catch_up.is_current():
         catch_up.refresh(bucket, key)
     elif is_behind:
-        quorum_reads.find_elsewhere(bucket, key)
+        quorum_reads.refresh_from_all_members(bucket, key)
 
 
 def prepare_listing(bucket: Bucket) -> None:
@@ -154,14 +154,16 @@ def prepare_listing(bucket: Bucket) -> None:
     """
     if not catch_up.wait_until_current():
         raise ReadRefused(catch_up.NOT_CURRENT)
-    if bucket_consistency.of(bucket).read == ReadMode.QUORUM:
+    if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
         catch_up.wait_for_confirmed()
 
 
 def seek_key(bucket: Bucket, key: str) -> bool:
     """Ask the others for a key that is not found here; return whether anything came."""
     # Quorum reads have asked a majority already.
-    return bucket_consistency.of(bucket).read != ReadMode.QUORUM and seek_missing_key(bucket, key)
+    return bucket_consistency.consistency_of(bucket).read != ReadMode.QUORUM and seek_missing_key(
+        bucket, key
+    )
 
 
 def prepare_condition(bucket: Bucket, key: str) -> None:
@@ -171,8 +173,8 @@ def prepare_condition(bucket: Bucket, key: str) -> None:
         ReadRefused: Too few members answer, and they confirm the bucket's writes, or this node was
             away.
     """
-    if bucket_consistency.is_confirmed(bucket):
-        quorum_reads.refresh(bucket, key)
+    if bucket_consistency.requires_acks(bucket):
+        quorum_reads.refresh_key(bucket, key)
     else:
         prepare_delete(bucket, key)
 

@@ -180,7 +180,7 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
         in its log; `refuses`, it has evicted the writer.
     """
     home_ids: dict[str, int] = {}
-    applied = selectors.applied()
+    applied = selectors.applied_ranges()
     evicted = {row.actor for row in member_progress.open_evictions()}
     may_send = not member_progress.is_rejoining()
     answers = []
@@ -188,7 +188,7 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
         name, actor, seq = str(incarnation), int(str(writer)), int(str(number))
         if name not in home_ids:
             bucket = Bucket.objects.filter(incarnation=name).first()
-            home_ids[name] = 0 if bucket is None else bucket_state.home_of(bucket).pk
+            home_ids[name] = 0 if bucket is None else bucket_state.primary_row(bucket).pk
         values = ObjectVersion.objects.filter(bucket=home_ids[name], key=key, version_id=version_id)
         dots = set(values.values_list("actor", "seq"))
         ranges = applied.get(actor, AppliedRanges())
@@ -249,7 +249,7 @@ def _write_again(entry: Entry, bucket: Bucket) -> None:
     own = identity.load().node_id
     fresh = replace(entry, row_id=None, origin_node=own, origin_region=settings.RS3GW_REGION)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None)
-    event = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(event, shard=shard, position=position)
 
 
@@ -269,7 +269,7 @@ def _remove_from_index(entry: Entry) -> None:
 
 
 def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
-    event = entries.entry_event(
+    event = entries.event_from_entry(
         entry,
         bucket,
         origin_region=settings.RS3GW_REGION,
@@ -313,4 +313,6 @@ def _drop_unsent(notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, 
         chunk = [row_id for row_id, _, _ in dropped[start : start + PAGE_ROWS]]
         ReplicationEventRecord.objects.filter(pk__in=chunk).delete()
     for actor in old:
-        member_progress.skip(actor, [seq for _, writer, seq in dropped if writer == actor])
+        member_progress.record_skipped_events(
+            actor, [seq for _, writer, seq in dropped if writer == actor]
+        )

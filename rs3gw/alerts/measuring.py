@@ -56,7 +56,7 @@ def take() -> dict[Key, float]:
     values = _of_links(down) | _of_node() | of_tasks()
     for measure, names in (
         ("node_failed", down),
-        ("node_evicted", failures.evicted()),
+        ("node_evicted", failures.evicted_nodes()),
         (
             "drill_failed",
             [r for r, drill in drills.latest().items() if drill.state == drills.FAILED],
@@ -83,7 +83,7 @@ def _of_links(down: Collection[str]) -> dict[Key, float]:
     for (kind, name, _), state in failures.breaker_states().items():
         if state != LinkState.CLOSED and not (kind == DestinationKind.MEMBER and name in down):
             values["left_alone", name] = 1.0
-    for name, count in failures.lanes_given_up().items():
+    for name, count in failures.lanes_needing_resync().items():
         values["lanes_given_up", name] = count
     for late in link_samples.late_rules(link_samples.last_sample()):
         values["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
@@ -101,8 +101,8 @@ def _of_node() -> dict[Key, float]:
         "bodies_lost": bodies.lost + bodies.damaged + bodies.damaged_entries,
         "placement_broken": len(bodies.violations),
         "rebuild_withheld": bool(bodies.withheld),
-        "quarantined": failures.quarantined(),
-        "tombstones_held": bool(failures.why_deletes_are_kept()),
+        "quarantined": failures.quarantined_count(),
+        "tombstones_held": bool(failures.tombstone_retention_reason()),
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
         "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }

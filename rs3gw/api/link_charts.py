@@ -69,7 +69,7 @@ class HistoryView(APIView):
     @operation("cluster_history", query=HistoryQuerySerializer, answer=HistorySerializer)
     def get(self, request: Request, data: Data) -> Data:
         """Return lag, backlog and rate over time, in total and for the slowest links."""
-        history = link_samples.read(data["seconds"])
+        history = link_samples.read_history(data["seconds"])
         return {
             "step_seconds": history.step_seconds,
             "target_seconds": settings.RS3GW_LAG_TARGET_SECONDS,

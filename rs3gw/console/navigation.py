@@ -234,7 +234,7 @@ SECTIONS = {
 
 def open_decisions() -> dict[str, int]:
     """Return how much waits for a person, by the page where it is decided."""
-    undecided = failures.undecided()
+    undecided = failures.pending_decision_counts()
     return {
         "admin:alerts": alerts.firing_count(),
         "admin:nodes": join_tokens.waiting_count(),

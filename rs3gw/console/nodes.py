@@ -128,7 +128,7 @@ class Row:
 @page("nodes/", "nodes")
 @permission_required("cluster.view_node", raise_exception=True)
 def show(request: HttpRequest) -> HttpResponse:
-    plan, rows = body_holders.current(), _rows()
+    plan, rows = body_holders.current_plan(), _rows()
     warnings = [
         selectors.closed_because(),
         *foreign_seeds.problems(),
@@ -163,11 +163,11 @@ def _rows() -> list[Row]:
     members = selectors.members()
     names, views = reachability.matrix()
     by_name = {node.node_id: node for node in members}
-    shares = _shares(body_holders.current(), settings.RS3GW_REPLICATION_FACTOR)
+    shares = _shares(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = whole_usage()
     db_rows = selectors.snapshot().rows
     rows = []
-    for facts in node_facts(members, evicted=failures.evicted()):
+    for facts in node_facts(members, evicted=failures.evicted_nodes()):
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
         row = Row(
             node=facts,
@@ -188,7 +188,7 @@ def _rows() -> list[Row]:
 def _shares(plan: Plan, factor: int) -> Mapping[str, float]:
     """Return each member's share of all objects: hashes are spread evenly over the shards."""
     sample = dict.fromkeys(range(0, SHARDS, SAMPLED_EACH), Load(1, 0))
-    loads = body_placement.loads(sample, plan, factor)
+    loads = body_placement.load_by_member(sample, plan, factor)
     return {name: load.bodies / len(sample) for name, load in loads.items()}
 
 
@@ -232,7 +232,7 @@ def _note(node: NodeInfo) -> str:
         return "" if run is None else f"{run.step}: {run.done:,} of {run.total:,}"
     if node.waits_because:
         return node.waits_because
-    row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current()
+    row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current_plan()
     if node.liveness != Liveness.FAILED or row is None or not node.is_member:
         return ""
     if node.node_id in plan.given_up:
@@ -348,7 +348,9 @@ def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
     elif step is Step.RESUME:
         leaving.cancel_leave()
     elif step is Step.REBUILD:
-        healing_jobs.start_walk(JobKind.AUDIT, "asked for", body_holders.current(), author=author)
+        healing_jobs.start_walk(
+            JobKind.AUDIT, "asked for", body_holders.current_plan(), author=author
+        )
     else:
         is_forced = "force" in request.POST
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)

@@ -18,8 +18,8 @@ from cluster import selectors as cluster
 from cluster.core import region_wide_settings
 from cluster.services import foreign_seeds, join_tokens
 from replication.core.failure_causes import Cause
-from replication.core.link_figures import Figures
-from replication.log.core.backpressure import decide
+from replication.core.link_figures import LinkStats
+from replication.log.core.backpressure import decide_backpressure
 from replication.log.sending import throttling
 from replication.log.status import failures, link_reports, link_samples, rpo_targets
 from replication.log.status import selectors as replication
@@ -76,12 +76,12 @@ class LinkRow:
 
 def show(request: HttpRequest) -> HttpResponse:
     now = clock.utcnow()
-    nodes = node_facts(cluster.members(), evicted=failures.evicted())
-    reports = link_reports.recent()
+    nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
+    reports = link_reports.recent_reports()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     links = sorted(link_facts(lanes, reported_links(reports, nodes)), key=_worst_first)
     links_shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
-    last_hour = link_samples.read(
+    last_hour = link_samples.read_history(
         HOUR_SECONDS, links=[link.key for link in links[:links_shown] if not link.node]
     )
     links = _with_limit_of_rule(_with_targets_and_limits(links, last_hour))
@@ -94,7 +94,7 @@ def show(request: HttpRequest) -> HttpResponse:
     seconds = request.GET.get("seconds", "")
     span_seconds = next((span for span, _ in SPANS if str(span) == seconds), HOUR_SECONDS)
     lag, lag_empty = _lag_by_link(
-        last_hour if span_seconds == HOUR_SECONDS else link_samples.read(span_seconds)
+        last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
     context = {
         "title": "Overview",
@@ -127,7 +127,7 @@ def _worst_first(link: LinkFacts) -> tuple[int, float, str, str]:
 
 def _with_targets_and_limits(links: Sequence[LinkFacts], history: History) -> list[LinkFacts]:
     """Add lag targets, bandwidth limits and measured latencies to links."""
-    strictest = rpo_targets.strictest()
+    strictest = rpo_targets.strictest_by_region()
     completed = []
     for link in links:
         target = settings.RS3GW_LAG_TARGET_SECONDS
@@ -177,7 +177,7 @@ def _rows(links: Sequence[LinkFacts], history: History) -> list[LinkRow]:
     ]
 
 
-def _lag(figures: Figures | None) -> float | None:
+def _lag(figures: LinkStats | None) -> float | None:
     return None if figures is None else figures.lag_seconds or 0.0
 
 
@@ -214,13 +214,13 @@ def _signals() -> Signals:
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
         idle_since=sample.at if sample is not None and is_down else None,
         tasks=list(task_findings(tasks, reports_stopped=expects_worker and not is_down)),
-        quarantined=failures.quarantined(),
+        quarantined=failures.quarantined_count(),
         held_deletes=failures.held_deletes(),
         conflicts=conflicts.count,
         conflicts_since=conflicts.oldest_at,
         pressure=_pressure(),
         degraded=bucket_consistency.degraded_buckets(),
-        differs_from=failures.differs_from(),
+        differs_from=failures.divergent_peer(),
         newcomers=join_tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.problems()), ""),
         certificate=certificates.problem(),
@@ -287,7 +287,7 @@ def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
 def _pressure() -> str:
     """Return what applications notice of nodes that are behind, "" for nothing."""
     waiting = member_backlog.current()
-    decision = decide(waiting, member_backlog.default_limits())
+    decision = decide_backpressure(waiting, member_backlog.default_limits())
     if not decision.exceeds_soft_limit:
         return ""
     age = format_duration(waiting.age_seconds)

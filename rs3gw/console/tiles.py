@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.core.link_figures import Figures
+from replication.core.link_figures import LinkStats
 from replication.log.status.link_samples import History
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -27,7 +27,7 @@ class Tile:
 
 
 def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: History) -> list[Tile]:
-    def last_hour(read: Callable[[Figures], float]) -> Spark:
+    def last_hour(read: Callable[[LinkStats], float]) -> Spark:
         return spark([None if figures is None else read(figures) for figures in history.whole])
 
     rate = sum(link.rate_bytes_per_second for link in links)

@@ -101,5 +101,5 @@ def _start(order: Order, name: str) -> None:
     limit = order.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     import_jobs.start(
-        bucket=name, region=order.name, options=options, author=order.author, is_anew=True
+        bucket=name, region=order.name, options=options, author=order.author, restart=True
     )

@@ -227,7 +227,7 @@ def _failover() -> Iterator[Metric]:
 
 def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
-        "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted())
+        "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted_nodes())
     )
     yield _gauge(
         "rs3gw_alert_channels_failing",
@@ -237,7 +237,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_quarantined_objects",
         "Objects in quarantine that wait for a decision.",
-        failures.quarantined(),
+        failures.quarantined_count(),
     )
     yield from _failover()
     yield _gauge(
@@ -248,7 +248,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_replication_targets_missed",
         "Rules for which a change has waited for longer than their RPO target.",
-        len(rpo_targets.missed()),
+        len(rpo_targets.missed_targets()),
     )
     yield _gauge(
         "rs3gw_replication_lanes_resync",
@@ -263,7 +263,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_tombstones_held",
         "1 when records of deletes cannot be cleaned up now.",
-        float(bool(failures.why_deletes_are_kept())),
+        float(bool(failures.tombstone_retention_reason())),
     )
     removed = _counters("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
     for kind, total in sorted(failures.removed_counts().items()):

@@ -135,7 +135,7 @@ def queue_event(
         size_bytes = entry.size_bytes if entry else event.payload.get("was", {}).get("size", 0)
         etag = entry.etag if entry else ""
     elif event.kind == EventKind.PUT_OBJECT and any(one.is_minio for one in matches.values()):
-        entry = entries.event_entry(event, bucket)
+        entry = entries.entry_from_event(event, bucket)
     facts = Facts(
         name=name,
         owner=bucket.owner,

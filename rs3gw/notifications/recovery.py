@@ -108,7 +108,7 @@ def _count_trimmed(scan: LogScan) -> Counter[str]:
         # The rules that this node had already have queued their events.
         known = history.at(scan.since_hlc) if scan.bucket else ()
         versions = ObjectVersion.objects.filter(bucket=bucket, hlc__gt=scan.since_hlc)
-        for actor, last_trimmed in member_progress.own_settled().items():
+        for actor, last_trimmed in member_progress.local_trimmed_frontiers().items():
             trimmed = versions.filter(actor=actor, seq__lte=last_trimmed)
             for key, written_hlc in trimmed.values_list("key", "hlc").iterator():
                 wanted = _targets_of(history.at(written_hlc), key) - _targets_of(known, key)

@@ -9,7 +9,7 @@ from django.db import OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.log.core.backpressure import decide
+from replication.log.core.backpressure import decide_backpressure
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
 from replication.repair import catch_up, index_repair
@@ -166,7 +166,7 @@ def _catch_up(request: S3Request) -> None:
     """
     try:
         seen = session_tokens.parse_token(request.headers[SESSION_HEADER])
-        is_here = quorum_reads.wait_for(seen)
+        is_here = quorum_reads.wait_for_token(seen)
     except session_tokens.MalformedToken as error:
         raise S3Error("InvalidArgument", f"{SESSION_HEADER}: {error}") from None
     if is_here:
@@ -227,7 +227,7 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
     waiting = member_backlog.current()
     if not waiting.events:
         return
-    pressure = decide(waiting, request.settings.backpressure)
+    pressure = decide_backpressure(waiting, request.settings.backpressure)
     if pressure.exceeds_soft_limit:
         request.lag_seconds = f"{waiting.age_seconds:.1f}"
     if operation not in DELAYED:

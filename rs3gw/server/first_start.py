@@ -169,7 +169,7 @@ def _keys_of_region() -> str:
     region = settings.RS3GW_REGION
     known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
     if not known:
-        registers = backfill.registers_of_region(accounts_users.KEY_SCOPE, seeds)
+        registers = backfill.fetch_registers(accounts_users.KEY_SCOPE, seeds)
         known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
     if known:
         usable = [name for name, is_enabled in known.items() if is_enabled]

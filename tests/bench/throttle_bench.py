@@ -139,7 +139,7 @@ def send_to_s3(port, number):
     client = open_client(access)
     chunk = bytes(MIB)
     lane = Lane.objects.get(destination=REGION, shard=number)
-    with throttling.begin(throttling.Flow(lane, None, lambda: False)):
+    with throttling.use_flow(throttling.Flow(lane, None, lambda: False)):
         while True:
             body = RangeReader(lambda _, length: [chunk] * (length // MIB), 0, OBJECT_BYTES)
             client.put_object(Bucket="b", Key="k", Body=body, ContentLength=OBJECT_BYTES)

@@ -13,7 +13,7 @@ from playwright.sync_api import expect, sync_playwright
 
 from cluster import selectors as cluster
 from cluster.models import Node
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
 from replication.regions.connections import region_writes
@@ -64,7 +64,7 @@ def chromium(launch):
 
 @pytest.fixture(autouse=True)
 def no_worker_wakeups(monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
 
 
 @pytest.fixture

@@ -57,7 +57,7 @@ def work(busy_node):
 @pytest.fixture
 def past(busy_node):
     """An hour in which one link fell behind."""
-    now = link_samples.begin_of(clock.utcnow(), 60)
+    now = link_samples.span_start(clock.utcnow(), 60)
     links, whole = [], []
     for minute in range(61):
         at = now - timedelta(minutes=60 - minute)
@@ -137,7 +137,7 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(busy_node, open_page)
     bandwidth_limits.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     soon = clock.utcnow() + timedelta(hours=1)
     Lane.objects.update(rate_bytes_per_second=990_000, last_success_at=soon)
-    throttling.forget_limits()
+    throttling.clear_limit_cache()
     page = open_page()
     lift = page.get_by_role("button", name="Lift limit for 1 hour")
     shoot(page, "limit")

@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Left
+from replication.core.rules import OnDeselect
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.region_endpoints import SPACE
@@ -44,7 +44,7 @@ def rule(busy_node, monkeypatch):
         region=stored.region,
         filter=ReplicationFilter(key_prefix="important/", required_tags=(("tier", "premium"),)),
         bandwidth_bytes_per_second=10 * 2**20,
-        left=Left.KEEP,
+        left=OnDeselect.KEEP,
         author="olga",
     )
 

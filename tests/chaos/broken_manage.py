@@ -49,9 +49,9 @@ def acknowledges_alone():
     from replication.log.writes import write_modes
 
     def complete(event, *, shard, **_):
-        write_modes.doorbell.ring(shard)
+        write_modes.notifier.notify(shard)
 
-    write_modes.complete = complete
+    write_modes.replicate_and_wait = complete
     write_modes.preflight = lambda *_: None
 
 

@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from cluster import selectors as cluster
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 
@@ -15,7 +15,7 @@ def node(db, monkeypatch):
     def unreachable(*_, **__):
         raise OSError("this run reaches nobody")
 
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     monkeypatch.setattr(socket, "getaddrinfo", unreachable)
     monkeypatch.setattr(socket.socket, "connect", unreachable)
     identity.ensure()

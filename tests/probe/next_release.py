@@ -37,14 +37,14 @@ def _know_a_new_kind():
     new, bodies_of = _new_kind("archive_object"), entries.event_bodies
 
     def entry_event(*args, **options):
-        event = entries.entry_event(*args, **options)
+        event = entries.event_from_entry(*args, **options)
         is_new = event.kind is EventKind.PUT_OBJECT and event.key.startswith(ARCHIVED)
         return replace(event, kind=new) if is_new else event
 
     def event_bodies(event):
         return bodies_of(replace(event, kind=EventKind.PUT_OBJECT) if event.kind is new else event)
 
-    object_writes.entry_event, entries.event_bodies = entry_event, event_bodies
+    object_writes.event_from_entry, entries.event_bodies = entry_event, event_bodies
     entries.OBJECT_KINDS |= {new}
     entries.KEY_KINDS |= {new}
     applier._HANDLERS[new] = applier._apply_object

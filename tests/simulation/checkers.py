@@ -8,7 +8,7 @@ import itertools
 import json
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.bucket_names import families
+from replication.log.core.bucket_names import group_into_families
 from replication.log.core.envelope import ItemResult
 from tests.simulation.replica import Dot, Replica
 from tests.simulation.world import World
@@ -112,7 +112,7 @@ def no_write_is_lost(world: World) -> None:
     for node in world.nodes.values():
         family_of = {
             incarnation: family
-            for family in families(node.disk.lives.values(), ())
+            for family in group_into_families(node.disk.lives.values(), ())
             for incarnation in family.incarnations
         }
         held = {

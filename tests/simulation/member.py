@@ -9,10 +9,10 @@ from dataclasses import dataclass, field, replace
 
 from replication.core.events import EventKind
 from replication.log.core.applied_by_all import (
-    Limits,
+    BacklogLimits,
     MemberProgress,
     common_progress,
-    exceeded,
+    exceeded_limit,
     may_evict,
     ranges_of,
 )
@@ -26,7 +26,7 @@ RETENTION_SECONDS = 1.0
 TOMBSTONE_AGE_SECONDS = 1.0
 HEARD_SECONDS = 2.0
 STAYING = (Fate.KEEP, Fate.SEND)
-LIMITS = Limits(events=14)
+LIMITS = BacklogLimits(events=14)
 
 
 @dataclass(frozen=True)
@@ -247,7 +247,7 @@ class Member(Replica):
         start = max(lane.cursor, told.frontiers.get(self.actor, 0) if told else 0)
         behind = [p for p in range(start + 1, len(self.disk.log) + 1) if p not in self.disk.gone]
         waiting = len(behind) + len(lane.retry)
-        return bool(exceeded(LIMITS, events=waiting, size_bytes=0, age_seconds=0))
+        return bool(exceeded_limit(LIMITS, events=waiting, size_bytes=0, age_seconds=0))
 
     def _needs_trimmed_events(self, name: str) -> bool:
         incarnation, told = self.disk.told.get(name, (0, None))
@@ -274,11 +274,11 @@ class Member(Replica):
         """Return who confirms nothing, as far as it knows: it is no member yet."""
         return [name for name, record in self.disk.view.items() if not record.is_member]
 
-    def take_back(self, joining: list[str]) -> None:
+    def revoke_ack(self, joining: list[str]) -> None:
         """Count no confirmation of these nodes in what waits for any."""
         for write in self.waiting.values():
             for name in joining:
-                write.tracker.take_back(name)
+                write.tracker.revoke_ack(name)
 
     def lacks_confirmed(self) -> bool:
         """Return whether it has not copied from enough members yet."""

@@ -85,7 +85,7 @@ class Region(World):
         joining = self.nodes[peer].joining()
 
         def arrives() -> None:
-            self.nodes[sender].take_back(joining)
+            self.nodes[sender].revoke_ack(joining)
             self.nodes[sender].answered(request_id, answer, self.wall(sender), self.rng)
 
         self._deliver(peer, sender, arrives)

@@ -14,23 +14,23 @@ from dataclasses import dataclass, field, replace
 from cluster.core.config import ReplicationMode
 from cluster.core.copy_sources import awaited
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.applied_by_all import CommonProgress, forgettable
+from replication.log.core.applied_by_all import CommonProgress, collectable_siblings
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_results import (
     RetryPlan,
-    Sent,
+    SentEvent,
+    classify_results,
     lane_back_off,
     new_events_per_batch,
     plan_batch,
     retries_per_batch,
-    settle,
 )
 from replication.log.core.bucket_names import (
     BucketFamily,
     BucketGeneration,
-    BucketStanding,
+    FamilyState,
     delete_context,
-    families,
+    group_into_families,
 )
 from replication.log.core.consistency_levels import AckTracker, acks_needed
 from replication.log.core.envelope import (
@@ -81,12 +81,12 @@ class Rules:
     join: Callable = siblings.join
     context: Callable = siblings.key_context
     add_applied: Callable = AppliedRanges.add
-    settle: Callable = settle
+    settle: Callable = classify_results
     acks_needed: Callable = acks_needed
     awaited: Callable = awaited
     delete_context: Callable = delete_context
     is_settled: Callable = CommonProgress.is_settled
-    forgettable: Callable = forgettable
+    forgettable: Callable = collectable_siblings
     counts: Callable = everyone_counts
     trims: Callable = everyone_has
     passed: Callable = min
@@ -144,7 +144,7 @@ class Request:
     """A batch that waits for its answer; `writes` when it is a direct push."""
 
     destination: str
-    sent: tuple[Sent, ...]
+    sent: tuple[SentEvent, ...]
     end: int
     deadline: float
     is_push: bool
@@ -177,14 +177,14 @@ class Replica:
 
     def buckets(self) -> list[BucketFamily]:
         """Return all buckets that this node serves."""
-        known = families(self.disk.lives.values(), ())
+        known = group_into_families(self.disk.lives.values(), ())
         showing = {
             (self._own_name(family), family.owner)
             for family in known
             if any(self.read(family, key) for key in self._keys(family))
         }
-        found = families(self.disk.lives.values(), showing)
-        return [family for family in found if family.standing != BucketStanding.DELETED]
+        found = group_into_families(self.disk.lives.values(), showing)
+        return [family for family in found if family.standing != FamilyState.DELETED]
 
     def read(self, family: BucketFamily, key: str) -> Sibling | None:
         """Return the value that a reader of this node gets."""
@@ -343,7 +343,7 @@ class Replica:
             write.outcome = "acknowledged"
             return write
         self.waiting[dot] = write
-        sent = (Sent(len(self.disk.log), event.actor, event.seq),)
+        sent = (SentEvent(len(self.disk.log), event.actor, event.seq),)
         for peer in self.peers:
             self._send(peer, sent, end=0, now=now, is_push=True)
         return write
@@ -386,11 +386,11 @@ class Replica:
             lane.cursor = end
         else:
             log = self.disk.log
-            sent = tuple(Sent(p, log[p - 1].actor, log[p - 1].seq) for p in positions)
+            sent = tuple(SentEvent(p, log[p - 1].actor, log[p - 1].seq) for p in positions)
             self._send(peer, sent, end=end, now=now, is_push=False)
 
     def _send(
-        self, peer: str, sent: tuple[Sent, ...], *, end: int, now: float, is_push: bool
+        self, peer: str, sent: tuple[SentEvent, ...], *, end: int, now: float, is_push: bool
     ) -> None:
         events = tuple(self.disk.log[item.position - 1] for item in sent)
         lives = {e.bucket_incarnation: self.disk.lives[e.bucket_incarnation] for e in events}

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.log.core.batch_results import settle
+from replication.log.core.batch_results import classify_results
 from replication.log.core.bucket_names import delete_context
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
@@ -80,12 +80,12 @@ def frontier_over_gaps(ranges, seq):
 
 def forget_what_failed(*args, **kwargs):
     """Move the cursor on and remember nothing."""
-    return replace(settle(*args, **kwargs), retry=())
+    return replace(classify_results(*args, **kwargs), retry=())
 
 
 def forget_silence(batch, results, **kwargs):
     """Count an event without a good answer as delivered."""
-    settlement = settle(batch, results, **kwargs)
+    settlement = classify_results(batch, results, **kwargs)
     return replace(settlement, acked=tuple(sent.position for sent in batch), retry=())
 
 

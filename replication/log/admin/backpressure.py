@@ -37,7 +37,7 @@ class BackpressureAdmin:
         policy, author = request.POST.get("policy", CLUSTER_DEFAULT), request.user.get_username()
         for bucket in queryset:
             try:
-                _set(bucket, policy, author)
+                _set_policy(bucket, policy, author)
             except Rs3gwError as error:
                 messages.error(request, f"{bucket.name}: {error.message}")
                 return
@@ -47,7 +47,7 @@ class BackpressureAdmin:
         return request.user.has_perm("storage.change_bucket")
 
 
-def _set(bucket: Bucket, policy: str, author: str) -> None:
+def _set_policy(bucket: Bucket, policy: str, author: str) -> None:
     if policy == CLUSTER_DEFAULT:
         bucket_writes.delete_bucket_setting(
             bucket=bucket, name=bucket_writes.BACKPRESSURE, author=author

@@ -101,7 +101,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Stop forcing", permissions=["operate"])
     def free(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
-            operator_actions.free_link(link)
+            operator_actions.clear_forced_state(link)
         messages.success(request, f"Links no longer forced: {len(queryset)}.")
 
     def _force(self, request: HttpRequest, queryset: QuerySet[PeerLink], *, is_open: bool) -> None:

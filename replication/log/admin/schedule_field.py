@@ -18,7 +18,7 @@ from rs3gw.common.units import exact_rate
 from rs3gw.common.web.pages import page
 
 
-class Typed(NamedTuple):
+class ScheduleText(NamedTuple):
     text: str
     zone: str
 
@@ -28,8 +28,8 @@ class ScheduleInput(forms.Textarea):
         css = {"all": ["console/week.css"]}
         js = ["console/week.js"]
 
-    def value_from_datadict(self, data: Mapping[str, Any], files: Any, name: str) -> Typed:
-        return Typed(data.get(name, ""), data.get(f"{name}_zone") or "UTC")
+    def value_from_datadict(self, data: Mapping[str, Any], files: Any, name: str) -> ScheduleText:
+        return ScheduleText(data.get(name, ""), data.get(f"{name}_zone") or "UTC")
 
     def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
         box = super().render(name, value.text, attrs, renderer)
@@ -49,12 +49,12 @@ class ScheduleField(forms.Field):
         )
         super().__init__(label="Limits at certain hours", required=False, help_text=text)
 
-    def prepare_value(self, value: Any) -> Typed:
-        if isinstance(value, Typed):
+    def prepare_value(self, value: Any) -> ScheduleText:
+        if isinstance(value, ScheduleText):
             return value
         windows = parse_schedule(value or [])
         zone = windows[0].zone if windows else "UTC"
-        return Typed(
+        return ScheduleText(
             "\n".join(schedule_text.format_window(window, zone) for window in windows), zone
         )
 
@@ -63,7 +63,7 @@ class ScheduleField(forms.Field):
             if value.text.lstrip().startswith("["):
                 windows = with_numbers("schedule", read_json(value.text))
                 return [window.to_json() for window in parse_schedule(windows)]
-            return [window.to_json() for window in schedule_text.read(*value)]
+            return [window.to_json() for window in schedule_text.parse_windows(*value)]
         except NotJson as error:
             problem = f"This is not valid JSON: {error}. {schedule_text.HINT}"
             raise forms.ValidationError(problem) from None
@@ -74,7 +74,7 @@ class ScheduleField(forms.Field):
 
 
 @page("week/", "week")
-def week(request: HttpRequest) -> HttpResponse:
+def week_preview(request: HttpRequest) -> HttpResponse:
     """Return the limit in the middle of each hour of this week, for a schedule being typed."""
     typed = ScheduleInput().value_from_datadict(request.GET, None, "schedule")
     try:

@@ -26,7 +26,7 @@ def _as_json(value: Any, indent: int | None = None) -> str:
     return json.dumps(value, indent=indent, ensure_ascii=False)
 
 
-class _ShowsValue(ReadOnlyModelAdmin):
+class _ValueDisplayAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Value")
     def whole(self, row: Register | RegisterRevision) -> SafeString:
         return format_html('<pre class="json">{}</pre>', _as_json(row.value, indent=2))
@@ -54,7 +54,7 @@ class ScopeFilter(admin.SimpleListFilter):
 
 
 @admin.register(RegisterRevision)
-class RegisterRevisionAdmin(_ShowsValue):
+class RegisterRevisionAdmin(_ValueDisplayAdmin):
     list_title = "Change history"
     list_display = ["created_at", "scope", "name", "status", "author", "summary"]
     list_filter = [ScopeFilter, "is_winner", "is_deleted"]
@@ -84,7 +84,7 @@ class RegisterRevisionAdmin(_ShowsValue):
 
 
 @admin.register(Register)
-class RegisterAdmin(_ShowsValue):
+class RegisterAdmin(_ValueDisplayAdmin):
     list_display = ["scope", "name", "status", "author", "updated_at"]
     list_filter = ["is_deleted"]
     search_fields = ["scope", "name", "author"]

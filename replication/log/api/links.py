@@ -97,7 +97,7 @@ class LinksView(APIView):
         if data["wish"] == "probe":
             operator_actions.probe_link(link)
         elif data["wish"] == "free":
-            operator_actions.free_link(link)
+            operator_actions.clear_forced_state(link)
         else:
             operator_actions.force_link(
                 link,

@@ -29,7 +29,7 @@ class NamedViewSet(ModelViewSet):
     def author(self) -> str:
         return str(self.request.user.get_username())
 
-    def refuse_other_name(self, name: str, wanted: str) -> None:
+    def reject_rename(self, name: str, wanted: str) -> None:
         """Raise ControlError when a change would rename a row."""
         if name != wanted:
             raise ControlError(f"{name} cannot be renamed. Delete it and create {wanted}.")

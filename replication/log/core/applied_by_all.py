@@ -58,18 +58,20 @@ class CommonProgress:
         What it follows may be by a writer whose disk is gone; nobody sends that any more.
         """
         stamp = value.stamp
-        if self.ahead or not self._is_everywhere(stamp.actor, stamp.seq):
+        if self.ahead or not self._is_stable_and_trimmed(stamp.actor, stamp.seq):
             return False
         context = value.context.items()
-        return all(self._is_everywhere(a, seq) for a, seq in context if a in self.settled)
+        return all(self._is_stable_and_trimmed(a, seq) for a, seq in context if a in self.settled)
 
-    def _is_everywhere(self, actor: int, seq: int) -> bool:
+    def _is_stable_and_trimmed(self, actor: int, seq: int) -> bool:
         return seq <= self.stable.get(actor, 0) and seq <= self.settled.get(actor, seq)
 
     def has_reached(self, mark: Mapping[int, int]) -> bool:
         """Return whether everyone has applied a mark, and no log has anything up to it."""
         return not self.ahead and all(
-            self._is_everywhere(actor, seq) for actor, seq in mark.items() if actor in self.settled
+            self._is_stable_and_trimmed(actor, seq)
+            for actor, seq in mark.items()
+            if actor in self.settled
         )
 
 
@@ -86,12 +88,14 @@ def common_progress(
     silent = tuple(sorted(name for name, report in others.items() if report is None))
     reported = {name: report for name, report in others.items() if report is not None}
     everyone = [own, *reported.values()]
-    stable = VectorClock() if silent else _least([report.frontiers for report in everyone])
+    stable = VectorClock() if silent else _min_frontiers([report.frontiers for report in everyone])
     ahead = tuple(sorted(name for name, report in reported.items() if _is_ahead(report, own)))
-    return CommonProgress(stable=stable, settled=_settled(everyone), silent=silent, ahead=ahead)
+    return CommonProgress(
+        stable=stable, settled=_trimmed_frontiers(everyone), silent=silent, ahead=ahead
+    )
 
 
-def _least(frontiers: Sequence[Mapping[int, int]]) -> VectorClock:
+def _min_frontiers(frontiers: Sequence[Mapping[int, int]]) -> VectorClock:
     actors = set(frontiers[0]).intersection(*frontiers[1:])
     return VectorClock({actor: min(known[actor] for known in frontiers) for actor in actors})
 
@@ -100,7 +104,7 @@ def _is_ahead(report: MemberProgress, own: MemberProgress) -> bool:
     return any(own.frontiers.get(a, 0) < report.frontiers.get(a, 0) for a in report.writers)
 
 
-def _settled(everyone: Sequence[MemberProgress]) -> dict[int, int]:
+def _trimmed_frontiers(everyone: Sequence[MemberProgress]) -> dict[int, int]:
     """Return the number up to which each writer's events have left all logs.
 
     Only its own node logs a writer of this region; events of another region may be in any log.
@@ -118,7 +122,7 @@ def remote_writers(everyone: Iterable[MemberProgress]) -> frozenset[int]:
     return frozenset({actor for report in known for actor in report.settled} - of_members)
 
 
-def forgettable(
+def collectable_siblings(
     siblings: Sequence[Sibling],
     is_settled: Callable[[Sibling], bool],
     pick: Pick = last_write,
@@ -143,7 +147,7 @@ def forgettable(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Limits:
+class BacklogLimits:
     """How much may wait for one destination; 0 for no limit."""
 
     events: int = 0
@@ -151,7 +155,9 @@ class Limits:
     age_seconds: float = 0.0
 
 
-def exceeded(limits: Limits, *, events: int, size_bytes: int, age_seconds: float) -> str:
+def exceeded_limit(
+    limits: BacklogLimits, *, events: int, size_bytes: int, age_seconds: float
+) -> str:
     """Return which limit a destination exceeds, in words; "" for none."""
     if limits.events and events > limits.events:
         return f"{events:,} changes are waiting for it; the limit is {limits.events:,}"

@@ -47,7 +47,7 @@ class BackpressureLimits:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pressure:
+class BackpressureDecision:
     """What happens to a write.
 
     Attributes:
@@ -61,17 +61,19 @@ class Pressure:
     is_refused: bool = False
 
 
-def decide(backlog: Backlog, limits: BackpressureLimits) -> Pressure:
+def decide_backpressure(backlog: Backlog, limits: BackpressureLimits) -> BackpressureDecision:
     over = max(backlog.age_seconds / limits.hard_age_seconds, backlog.events / limits.hard_events)
     exceeds_soft_limit = (
         backlog.age_seconds > limits.soft_age_seconds or backlog.events > limits.soft_events
     )
     if over <= 1 or limits.policy is BackpressurePolicy.NONE:
-        return Pressure(exceeds_soft_limit=exceeds_soft_limit)
+        return BackpressureDecision(exceeds_soft_limit=exceeds_soft_limit)
     if limits.policy is BackpressurePolicy.REJECT:
-        return Pressure(exceeds_soft_limit=True, is_refused=True)
+        return BackpressureDecision(exceeds_soft_limit=True, is_refused=True)
     # The delay grows until the backlog is twice the hard limit.
-    return Pressure(exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX * min(1.0, over - 1))
+    return BackpressureDecision(
+        exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX * min(1.0, over - 1)
+    )
 
 
 def limits_from_json(
@@ -88,8 +90,8 @@ def limits_from_json(
     policy = value.get("policy", default.policy.value)
     if policy not in list(BackpressurePolicy):
         raise ValueError("policy must be none, delay or reject")
-    soft_age, hard_age = _pair(value, "age_seconds", default)
-    soft_events, hard_events = _pair(value, "events", default)
+    soft_age, hard_age = _soft_and_hard_limit(value, "age_seconds", default)
+    soft_events, hard_events = _soft_and_hard_limit(value, "events", default)
     return BackpressureLimits(
         policy=BackpressurePolicy(str(policy)),
         soft_age_seconds=soft_age,
@@ -99,11 +101,11 @@ def limits_from_json(
     )
 
 
-def _pair(
+def _soft_and_hard_limit(
     value: Mapping[str, object], what: str, default: BackpressureLimits
 ) -> tuple[float, float]:
     """Return a soft and a hard limit. If only one is given, it moves the other's default."""
-    soft, hard = (_number(value, f"{level}_{what}") for level in ("soft", "hard"))
+    soft, hard = (_positive_number(value, f"{level}_{what}") for level in ("soft", "hard"))
     default_soft, default_hard = (getattr(default, f"{level}_{what}") for level in ("soft", "hard"))
     if soft is None:
         soft = default_soft if hard is None else min(default_soft, hard)
@@ -112,7 +114,7 @@ def _pair(
     return soft, hard
 
 
-def _number(value: Mapping[str, object], field: str) -> float | None:
+def _positive_number(value: Mapping[str, object], field: str) -> float | None:
     number = value.get(field)
     if number is None:
         return None

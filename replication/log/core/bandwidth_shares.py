@@ -14,7 +14,7 @@ from enum import StrEnum
 BURST_SECONDS = 0.25
 STEP_SECONDS = 5.0
 # Fractions add up to rounding errors, so half a byte counts as nothing.
-NOTHING_BYTES = 0.5
+EPSILON_BYTES = 0.5
 # For each limit, how much its class must have paid before the taken bytes may be sent.
 Tickets = Mapping[str, float]
 # Up to this size, bodies share requests; larger ones are sent one by one.
@@ -38,7 +38,7 @@ WEIGHTS = {Traffic.CHANGES: 16, Traffic.REALTIME: 8, Traffic.NORMAL: 4, Traffic.
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class TrafficAccount:
     """What a class has paid of a limit so far, and what it still owes, in bytes."""
 
     paid: float = 0.0
@@ -46,7 +46,7 @@ class Account:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Level:
+class LimitState:
     """The state of a limit at a moment.
 
     Attributes:
@@ -55,25 +55,25 @@ class Level:
     """
 
     saved_bytes: float = 0.0
-    accounts: Mapping[Traffic, Account] = field(default_factory=dict)
+    accounts: Mapping[Traffic, TrafficAccount] = field(default_factory=dict)
     updated_at: float = 0.0
 
-    def account(self, traffic: Traffic) -> Account:
-        return self.accounts.get(traffic, Account())
+    def account(self, traffic: Traffic) -> TrafficAccount:
+        return self.accounts.get(traffic, TrafficAccount())
 
 
 @dataclass(frozen=True, slots=True)
-class Bound:
+class ActiveLimit:
     """A limit that holds now: its name, and its bytes per second, > 0."""
 
     name: str
     bytes_per_second: float
 
 
-Levels = Mapping[str, Level]
+LimitStates = Mapping[str, LimitState]
 
 
-def refilled(level: Level, bytes_per_second: float, now: float) -> Level:
+def refilled(level: LimitState, bytes_per_second: float, now: float) -> LimitState:
     """Return the state after the bytes granted since its last change have paid off debts.
 
     If the clock went back a little, no time has passed; after a large jump, its time is taken over.
@@ -82,14 +82,14 @@ def refilled(level: Level, bytes_per_second: float, now: float) -> Level:
         has_jumped = now < level.updated_at - STEP_SECONDS
         return replace(level, updated_at=now) if has_jumped else level
     granted = (now - level.updated_at) * bytes_per_second
-    accounts, left = _pay(level.accounts, granted)
+    accounts, left = _pay_debts(level.accounts, granted)
     saved = min(level.saved_bytes + left, bytes_per_second * BURST_SECONDS)
-    return Level(saved_bytes=saved, accounts=accounts, updated_at=now)
+    return LimitState(saved_bytes=saved, accounts=accounts, updated_at=now)
 
 
-def _pay(
-    accounts: Mapping[Traffic, Account], granted: float
-) -> tuple[Mapping[Traffic, Account], float]:
+def _pay_debts(
+    accounts: Mapping[Traffic, TrafficAccount], granted: float
+) -> tuple[Mapping[Traffic, TrafficAccount], float]:
     """Divide bytes among debtors by weight; what one does not need goes to the others."""
     paid = dict(accounts)
     owing = [traffic for traffic, account in accounts.items() if account.owed > 0]
@@ -99,7 +99,7 @@ def _pay(
         for traffic in done or owing:
             account = paid[traffic]
             part = account.owed if done else share * WEIGHTS[traffic]
-            paid[traffic] = Account(account.paid + part, account.owed - part)
+            paid[traffic] = TrafficAccount(account.paid + part, account.owed - part)
             granted -= part
         if not done:
             return paid, 0.0
@@ -108,8 +108,13 @@ def _pay(
 
 
 def take(
-    levels: Levels, bounds: Iterable[Bound], traffic: Traffic, size_bytes: float, *, now: float
-) -> tuple[Levels, Tickets]:
+    levels: LimitStates,
+    bounds: Iterable[ActiveLimit],
+    traffic: Traffic,
+    size_bytes: float,
+    *,
+    now: float,
+) -> tuple[LimitStates, Tickets]:
     """Take bytes at every limit, whether they are available or not.
 
     Args:
@@ -121,11 +126,11 @@ def take(
     """
     after, tickets = dict(levels), {}
     for bound in bounds:
-        known = levels.get(bound.name, Level(updated_at=now))
+        known = levels.get(bound.name, LimitState(updated_at=now))
         level = refilled(known, bound.bytes_per_second, now)
         at_once = min(level.saved_bytes, size_bytes)
         account = level.account(traffic)
-        account = Account(account.paid + at_once, account.owed + size_bytes - at_once)
+        account = TrafficAccount(account.paid + at_once, account.owed + size_bytes - at_once)
         after[bound.name] = replace(
             level,
             saved_bytes=level.saved_bytes - at_once,
@@ -136,7 +141,12 @@ def take(
 
 
 def wait_seconds(
-    levels: Levels, bounds: Iterable[Bound], traffic: Traffic, tickets: Tickets, *, now: float
+    levels: LimitStates,
+    bounds: Iterable[ActiveLimit],
+    traffic: Traffic,
+    tickets: Tickets,
+    *,
+    now: float,
 ) -> float:
     """Return how long to wait before asking again whether taken bytes are paid; 0.0 if they are.
 
@@ -149,13 +159,13 @@ def wait_seconds(
             level = refilled(levels[bound.name], bound.bytes_per_second, now)
             account = level.account(traffic)
             missing = min(tickets[bound.name] - account.paid, account.owed)
-            if missing > NOTHING_BYTES:
-                grants = _grants_before(level, traffic, missing)
+            if missing > EPSILON_BYTES:
+                grants = _bytes_until_paid(level, traffic, missing)
                 longest = max(longest, grants / bound.bytes_per_second)
     return longest
 
 
-def _grants_before(level: Level, traffic: Traffic, missing: float) -> float:
+def _bytes_until_paid(level: LimitState, traffic: Traffic, missing: float) -> float:
     """Return how many bytes a limit has to grant until a class has paid what is missing."""
     needed = missing / WEIGHTS[traffic]
     # Other classes get at most as many bytes per unit of weight, and never more than they owe.

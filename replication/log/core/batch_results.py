@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from replication.core.events import ReplicationEvent
-from replication.core.failure_causes import Cause, read
+from replication.core.failure_causes import Cause, parse_refusal
 from replication.log.core.batch_size_and_backoff import ATTEMPTS_MAX, back_off_seconds
 from replication.log.core.envelope import ItemResult
 
@@ -23,7 +23,7 @@ BUSY_SECONDS_MAX = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
+class SentEvent:
     """An event of a batch: its place in the log and its dot."""
 
     position: int
@@ -50,7 +50,7 @@ class ParkPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Settlement:
+class BatchOutcome:
     """The outcome of a batch."""
 
     cursor: int
@@ -116,15 +116,15 @@ def plan_transfer(
     return len(sizes_bytes)
 
 
-def settle(
-    batch: Sequence[Sent],
+def classify_results(
+    batch: Sequence[SentEvent],
     results: Sequence[ItemResult],
     *,
     cursor: int,
     attempts: Mapping[int, int],
     now: float,
     rng: random.Random,
-) -> Settlement:
+) -> BatchOutcome:
     """Return the outcome of each event of a batch.
 
     Args:
@@ -149,14 +149,14 @@ def settle(
         reason = "no answer" if result is None else f"{result.code} {result.reason}".strip()
         count = attempts.get(sent.position, 0) + 1
         # An upgrade may be weeks away. After it, the event is delivered without anybody's help.
-        waits_for_upgrade = read(reason)[0] is Cause.NEEDS_UPGRADE
+        waits_for_upgrade = parse_refusal(reason)[0] is Cause.NEEDS_UPGRADE
         is_refused = result is not None and result.code == "parked"
         if not waits_for_upgrade and (is_refused or count >= ATTEMPTS_MAX):
             parked.append(ParkPlan(sent.position, reason))
         else:
             next_at = now + back_off_seconds(count, rng)
             retry.append(RetryPlan(sent.position, count, next_at, reason))
-    return Settlement(cursor, tuple(acked), tuple(retry), tuple(parked))
+    return BatchOutcome(cursor, tuple(acked), tuple(retry), tuple(parked))
 
 
 def lane_back_off(attempt: int, rng: random.Random) -> float:

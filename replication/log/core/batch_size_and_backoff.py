@@ -48,7 +48,7 @@ class Window:
         return self.share >= 1.0
 
 
-def recovering(*, now: float, limits: RampLimits) -> Window:
+def recovery_window(*, now: float, limits: RampLimits) -> Window:
     """Return the window of a destination that has just come back."""
     return Window(share=min(1.0, limits.start_share), moved_at=now)
 

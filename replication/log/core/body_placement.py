@@ -80,7 +80,7 @@ def make_plan(nodes: Iterable[NodeView], *, now: float, rebuild_after_seconds: f
     by_name = sorted(nodes, key=lambda node: node.node_id)
     given_up: set[str] = set()
     withheld = ""
-    for group in _failed_together(by_name, rebuild_after_seconds):
+    for group in _failure_groups(by_name, rebuild_after_seconds):
         left = len(by_name) - len(given_up)
         remaining = left - len(group)
         if len(group) * 3 > left or remaining * 2 < len(by_name):
@@ -98,7 +98,7 @@ def make_plan(nodes: Iterable[NodeView], *, now: float, rebuild_after_seconds: f
     return Plan(members=members, given_up=tuple(sorted(given_up)), withheld=withheld)
 
 
-def _failed_together(nodes: Sequence[NodeView], span_seconds: float) -> list[list[NodeView]]:
+def _failure_groups(nodes: Sequence[NodeView], span_seconds: float) -> list[list[NodeView]]:
     """Return the failed members, oldest first, in groups that failed shortly after each other."""
     failed = [(node.failed_since, node) for node in nodes if node.failed_since is not None]
     groups: list[list[NodeView]] = []
@@ -120,7 +120,7 @@ def with_weight(plan: Plan, node_id: str, weight: float) -> Plan:
     return replace(plan, members=members)
 
 
-def without(plan: Plan, node_id: str) -> Plan:
+def without_member(plan: Plan, node_id: str) -> Plan:
     return replace(plan, members=tuple(m for m in plan.members if m.node_id != node_id))
 
 
@@ -143,7 +143,7 @@ def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
     return tuple(problems)
 
 
-class Verdict(StrEnum):
+class BodyAction(StrEnum):
     """What to do with a body on this node."""
 
     KEEP = "keep"
@@ -153,16 +153,16 @@ class Verdict(StrEnum):
     IGNORE = "ignore"
 
 
-def judge(
+def decide_body_action(
     *, own: str, holder_ids: Collection[str], stored_bytes: int | None, size_bytes: int
-) -> Verdict:
+) -> BodyAction:
     """Return what to do with a body that the index names; `stored_bytes` is None if missing."""
     is_holder = own in holder_ids
     if stored_bytes is None:
-        return Verdict.FETCH if is_holder else Verdict.IGNORE
+        return BodyAction.FETCH if is_holder else BodyAction.IGNORE
     if stored_bytes != size_bytes:
-        return Verdict.CHECK
-    return Verdict.KEEP if is_holder else Verdict.OFFER
+        return BodyAction.CHECK
+    return BodyAction.KEEP if is_holder else BodyAction.OFFER
 
 
 def confirms_copy(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
@@ -211,7 +211,7 @@ class Move:
     load: Load
 
 
-def moves(
+def planned_moves(
     shards: Mapping[int, Load], before: Plan, after: Plan, replication_factor: int
 ) -> list[Move]:
     """Return what moves if one plan replaces another, largest first.
@@ -232,7 +232,9 @@ def moves(
     return [Move(giver, taker, load) for (giver, taker), load in ranked]
 
 
-def loads(shards: Mapping[int, Load], plan: Plan, replication_factor: int) -> dict[str, Load]:
+def load_by_member(
+    shards: Mapping[int, Load], plan: Plan, replication_factor: int
+) -> dict[str, Load]:
     """Return what each member of a plan would keep."""
     by_member = {member.node_id: Load() for member in plan.members}
     for shard, load in shards.items():
@@ -247,7 +249,7 @@ def _hash_in_shard(shard: int) -> str:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class WalkHistory:
+class LastScan:
     """What is known of the last walk over all bodies.
 
     Attributes:
@@ -262,8 +264,8 @@ class WalkHistory:
     is_paused: bool = False
 
 
-def next_walk(
-    history: WalkHistory, plan: Plan, *, now: float, interval_seconds: float
+def next_scan(
+    history: LastScan, plan: Plan, *, now: float, interval_seconds: float
 ) -> tuple[str, str] | None:
     """Return kind and reason of the next walk over all bodies, or None.
 

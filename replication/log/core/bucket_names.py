@@ -26,7 +26,7 @@ from rs3gw.storage.core.siblings import Stamp
 CONFLICT_SUFFIX_CHARS = 6
 
 
-class BucketStanding(StrEnum):
+class FamilyState(StrEnum):
     LIVE = "live"
     DELETED = "deleted"
     DELETE_CONFLICT = "delete_conflict"
@@ -70,7 +70,7 @@ class BucketFamily:
     owner: str
     home: str
     incarnations: tuple[str, ...]
-    standing: BucketStanding
+    standing: FamilyState
     seen: VectorClock
 
 
@@ -94,7 +94,7 @@ def delete_context(
     return seen if is_complete else None
 
 
-def families(
+def group_into_families(
     generations: Iterable[BucketGeneration], showing: Collection[tuple[str, str]]
 ) -> list[BucketFamily]:
     """Return the buckets of these generations, including deleted ones, ascending by name and owner.
@@ -118,8 +118,8 @@ def families(
         rivals = [
             generation for key, family in members.items() if key[0] == name for generation in family
         ]
-        first |= _first_with_name(rivals, current_holders)
-    return [_family(key, members[key], holders[key], first) for key in sorted(members)]
+        first |= _uncontested_generations(rivals, current_holders)
+    return [_build_family(key, members[key], holders[key], first) for key in sorted(members)]
 
 
 def _name_holders(
@@ -132,7 +132,7 @@ def _name_holders(
     return [max(generations, key=_deletion_order)]
 
 
-def _first_with_name(
+def _uncontested_generations(
     rivals: Iterable[BucketGeneration], current_holders: Collection[str]
 ) -> set[str]:
     """Return the generations that were alone with the name when they were created."""
@@ -150,7 +150,7 @@ def _first_with_name(
     return {generation.incarnation for generation in kept}
 
 
-def _family(
+def _build_family(
     key: tuple[str, str],
     generations: Sequence[BucketGeneration],
     holders: Sequence[BucketGeneration],
@@ -164,13 +164,13 @@ def _family(
     seen = VectorClock()
     for generation in generations:
         seen = seen.merge(generation.delete_seen)
-    standing = BucketStanding.DELETED
+    standing = FamilyState.DELETED
     if holders and not any(generation.incarnation in first for generation in holders):
-        standing = BucketStanding.RENAMED
+        standing = FamilyState.RENAMED
         name = conflict_name(name, home.incarnation)
     elif holders:
         is_alive = not holders[0].deleted_hlc
-        standing = BucketStanding.LIVE if is_alive else BucketStanding.DELETE_CONFLICT
+        standing = FamilyState.LIVE if is_alive else FamilyState.DELETE_CONFLICT
     return BucketFamily(
         name=name,
         owner=owner,

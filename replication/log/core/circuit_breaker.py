@@ -133,7 +133,7 @@ def outcome_of_status(status: int) -> Outcome:
     return STATUS_OUTCOMES.get(status, Outcome.FAILED)
 
 
-def record(
+def record_outcome(
     breaker: Breaker,
     outcome: Outcome,
     *,
@@ -145,18 +145,18 @@ def record(
     """Return the breaker after a request; a busy destination works, so that is no failure."""
     if outcome in (Outcome.OK, Outcome.BUSY):
         return _after_success(breaker, now, limits)
-    recent = _recent(breaker, now, limits, is_failure=True)
+    recent = _recent_results(breaker, now, limits, is_failure=True)
     failed = replace(breaker, failures=breaker.failures + 1, recent=recent)
     if failed.state is BreakerState.OPEN:
         # The request was under way when the breaker opened, so it says nothing new.
         return failed
     is_probe = failed.state is BreakerState.HALF_OPEN
     if is_probe or outcome in FATAL or _has_failed_too_often(failed, limits):
-        return opened(failed, outcome, now=now, rng=rng, limits=limits, reason=reason)
+        return trip(failed, outcome, now=now, rng=rng, limits=limits, reason=reason)
     return failed
 
 
-def opened(
+def trip(
     breaker: Breaker,
     cause: Outcome,
     *,
@@ -193,7 +193,7 @@ def begin_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Break
     )
 
 
-def after_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
+def after_inbound_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     """Return the breaker after a message from its destination has arrived: it is probed soon.
 
     That holds only if the destination did not answer. After an error, it was known to be up anyway.
@@ -222,13 +222,13 @@ def forced(breaker: Breaker, state: BreakerState | None, *, until: float) -> Bre
     return replace(breaker, force=state, force_until=until if state else 0.0)
 
 
-def is_same_row(left: Breaker, right: Breaker) -> bool:
+def has_same_stored_fields(left: Breaker, right: Breaker) -> bool:
     """Return whether the stored fields of two breakers are equal; counts are not stored."""
     return replace(left, failures=right.failures, recent=right.recent) == right
 
 
 def _after_success(breaker: Breaker, now: float, limits: BreakerLimits) -> Breaker:
-    recent = _recent(breaker, now, limits, is_failure=False)
+    recent = _recent_results(breaker, now, limits, is_failure=False)
     if breaker.state is BreakerState.CLOSED:
         return replace(breaker, failures=0, recent=recent)
     if breaker.state is BreakerState.OPEN:
@@ -237,7 +237,7 @@ def _after_success(breaker: Breaker, now: float, limits: BreakerLimits) -> Break
     return Breaker(since=now, force=breaker.force, force_until=breaker.force_until)
 
 
-def _recent(
+def _recent_results(
     breaker: Breaker, now: float, limits: BreakerLimits, *, is_failure: bool
 ) -> tuple[tuple[float, bool], ...]:
     oldest = now - limits.window_seconds

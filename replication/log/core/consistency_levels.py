@@ -51,7 +51,9 @@ class Consistency:
 DEFAULT = Consistency()
 
 
-def make(write: str = "", read: str = "local", degrade_after_seconds: int = 0) -> Consistency:
+def make_consistency(
+    write: str = "", read: str = "local", degrade_after_seconds: int = 0
+) -> Consistency:
     """Return the settings that a form or a request gives.
 
     Raises:
@@ -78,7 +80,9 @@ def parse(text: str) -> Consistency:
     """Read what `to_text` wrote; raise `BadConsistency` for anything else."""
     try:
         value = json.loads(text)
-        return make(str(value["write"]), str(value["read"]), int(value["degrade_after_seconds"]))
+        return make_consistency(
+            str(value["write"]), str(value["read"]), int(value["degrade_after_seconds"])
+        )
     except (ValueError, KeyError, TypeError):
         raise BadConsistency("The consistency of a bucket must be a JSON object.") from None
 
@@ -93,7 +97,7 @@ def is_degraded(wanted: Consistency, silences_seconds: Iterable[float]) -> bool:
     return after > 0 and any(silence >= after for silence in silences_seconds)
 
 
-def effective_write(
+def effective_write_mode(
     wanted: Consistency, default: ReplicationMode, silences_seconds: Iterable[float]
 ) -> ReplicationMode:
     if is_degraded(wanted, silences_seconds):
@@ -108,7 +112,9 @@ def acks_needed(mode: ReplicationMode, members: int) -> int:
     return members if mode == ReplicationMode.SYNCHRONOUS else members // 2 + 1
 
 
-def takers(order: Sequence[str], reachable: Collection[str], replication_factor: int) -> list[str]:
+def write_targets(
+    order: Sequence[str], reachable: Collection[str], replication_factor: int
+) -> list[str]:
     """Return the members that take the copies of a new body.
 
     The next member in order replaces one that cannot be reached.
@@ -152,7 +158,7 @@ class AckTracker:
     def fail(self, node_id: str) -> None:
         self._awaited.discard(node_id)
 
-    def take_back(self, node_id: str) -> None:
+    def revoke_ack(self, node_id: str) -> None:
         """Cancel a member's confirmation, because it has lost its disk."""
         self._awaited.discard(node_id)
         self._acked.discard(node_id)

@@ -25,7 +25,7 @@ COMPRESSIONS = ("identity", "zstd")
 ZSTD_LEVEL = 1
 _LENGTH = struct.Struct(">I")
 # JSON from outside may also be nested too deeply, or hold Infinity instead of a whole number.
-_BROKEN = (
+_DECODE_ERRORS = (
     struct.error,
     ValueError,
     LookupError,
@@ -108,8 +108,8 @@ def decode_batch(data: bytes) -> Batch:
     try:
         (length,) = _LENGTH.unpack_from(content)
         header = json.loads(content[_LENGTH.size : _LENGTH.size + length])
-        return _read(header, content[_LENGTH.size + length :])
-    except _BROKEN as error:
+        return _parse_batch(header, content[_LENGTH.size + length :])
+    except _DECODE_ERRORS as error:
         raise MalformedBatch(f"the batch is broken: {error}") from None
 
 
@@ -124,7 +124,7 @@ def _decompress(content: bytes) -> bytes:
     return plain
 
 
-def _read(header: Mapping[str, Any], tail: bytes) -> Batch:
+def _parse_batch(header: Mapping[str, Any], tail: bytes) -> Batch:
     wires = header["events"]
     if len(wires) > EVENTS_MAX:
         raise MalformedBatch(f"the batch has more than {EVENTS_MAX} events")
@@ -146,14 +146,14 @@ def _read(header: Mapping[str, Any], tail: bytes) -> Batch:
         sender_region=str(header["region"]),
         cluster_id=str(header["cluster"]),
         events=tuple(events),
-        inline_bodies=_bodies(header["bodies"], tail),
+        inline_bodies=_split_bodies(header["bodies"], tail),
         through={int(actor): int(seq) for actor, seq in header["through"].items()},
         bucket_records=dict(header["buckets"]),
         unknown=tuple(unknown),
     )
 
 
-def _bodies(lengths: Sequence[tuple[str, int]], tail: bytes) -> dict[str, bytes]:
+def _split_bodies(lengths: Sequence[tuple[str, int]], tail: bytes) -> dict[str, bytes]:
     bodies: dict[str, bytes] = {}
     start = 0
     for name, length in lengths:
@@ -185,22 +185,22 @@ def decode_results(data: bytes) -> list[ItemResult]:
                 seq=int(seq),
                 code=str(code),
                 reason=str(reason),
-                newer=_newer(more) if more else None,
+                newer=_parse_newer(more) if more else None,
             )
             for actor, seq, code, reason, *more in json.loads(data)
         ]
-    except _BROKEN as error:
+    except _DECODE_ERRORS as error:
         raise MalformedBatch(f"the results are malformed: {error}") from None
 
 
-def _newer(more: Sequence[Any]) -> Newer | None:
+def _parse_newer(more: Sequence[Any]) -> Newer | None:
     # A later release may add values behind these and write null for missing ones.
     if more[0] is None:
         return None
     return Newer(int(more[0]), *map(VectorClock.from_json, more[1:3]))
 
 
-def names_of(dots: Iterable[tuple[int, int]]) -> list[str]:
+def format_dot_ranges(dots: Iterable[tuple[int, int]]) -> list[str]:
     """Return a short name for these dots: consecutive ones are joined, as in `512.1-100`."""
     runs: list[list[int]] = []
     for actor, seq in dots:

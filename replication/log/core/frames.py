@@ -23,7 +23,7 @@ SALT_BYTES = 32
 KEY_ID_BYTES = 8
 # Compression must save 5 %. If it does not, the next frames are sent uncompressed.
 SAVING_MIN = 0.05
-UNTRIED_FRAMES = 15
+UNCOMPRESSED_RUN_FRAMES = 15
 _HEAD = struct.Struct(f">{len(MAGIC)}s{KEY_ID_BYTES}s{SALT_BYTES}s")
 _FRAME = struct.Struct(">BI")
 _COMPRESSED, _LAST = 1, 2
@@ -69,14 +69,14 @@ def encode(
     compressor = zstandard.ZstdCompressor(level=level) if level else None
     cipher = None if key is None else key.cipher(salt)
     skip_frames = 0
-    for number, (plain, is_last) in enumerate(_in_frames(chunks)):
+    for number, (plain, is_last) in enumerate(_split_into_frames(chunks)):
         flags, content = (_LAST if is_last else 0), plain
         if compressor is not None and skip_frames == 0:
             shorter = compressor.compress(plain)
             if len(shorter) <= len(plain) * (1 - SAVING_MIN):
                 flags, content = flags | _COMPRESSED, shorter
             else:
-                skip_frames = UNTRIED_FRAMES
+                skip_frames = UNCOMPRESSED_RUN_FRAMES
         elif skip_frames:
             skip_frames -= 1
         if cipher is not None:
@@ -84,7 +84,7 @@ def encode(
         yield b"".join((_FRAME.pack(flags, len(content)), content))
 
 
-def _in_frames(chunks: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:
+def _split_into_frames(chunks: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:
     """Yield frames of the plain bytes, and whether each is the last one; there is at least one."""
     # A full frame waits until more bytes follow, because it may be the last one.
     frame = b""
@@ -136,21 +136,21 @@ def decode(
             raise BrokenStream("a frame is too long")
         content = reader.take(length)
         if cipher is not None:
-            content = _decrypted(cipher, number, content, _associated_data(flags, about))
-        yield _decompressed(content) if flags & _COMPRESSED else content
+            content = _decrypt_frame(cipher, number, content, _associated_data(flags, about))
+        yield _decompress_frame(content) if flags & _COMPRESSED else content
         is_last, number = bool(flags & _LAST), number + 1
     if reader.has_more():
         raise BrokenStream("the stream has extra bytes after its last frame")
 
 
-def _decrypted(cipher: AESGCM, number: int, content: bytes, associated_data: bytes) -> bytes:
+def _decrypt_frame(cipher: AESGCM, number: int, content: bytes, associated_data: bytes) -> bytes:
     try:
         return cipher.decrypt(_nonce(number), content, associated_data)
     except InvalidTag:
         raise BrokenStream(f"frame {number} is damaged or was altered") from None
 
 
-def _decompressed(content: bytes) -> bytes:
+def _decompress_frame(content: bytes) -> bytes:
     try:
         # Read no more than a frame can hold: a few compressed bytes could expand to very many.
         with zstandard.ZstdDecompressor().stream_reader(content) as reader:

@@ -63,7 +63,7 @@ def _reported_link(fields: object) -> ReportedLink:
     has_name = isinstance(destination, str) and 0 < len(destination) <= NAME_CHARS_MAX
     if kind not in ("member", "region") or not has_name or not isinstance(problem, str):
         raise ValueError("a link is malformed")
-    waiting, waiting_bytes, lag, rate, parked = map(_number, numbers)
+    waiting, waiting_bytes, lag, rate, parked = map(_parse_number, numbers)
     return ReportedLink(
         kind=kind,
         destination=destination,
@@ -77,7 +77,7 @@ def _reported_link(fields: object) -> ReportedLink:
     )
 
 
-def _number(value: object) -> float:
+def _parse_number(value: object) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise ValueError("expected a number")
     if not math.isfinite(value) or not 0 <= value < 2**63:
@@ -85,7 +85,7 @@ def _number(value: object) -> float:
     return value
 
 
-def of_region(
+def aggregate_region_links(
     nodes: Iterable[Sequence[ReportedLink]], may_know: frozenset[str]
 ) -> list[ReportedLink]:
     """Return a region's links to others: the sums over its nodes, and the worst state.

@@ -28,7 +28,7 @@ class BucketStatus(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Tenure:
+class OwnershipPeriod:
     """The time in which one generation of a bucket had its name.
 
     Attributes:
@@ -46,7 +46,7 @@ class Tenure:
         return self.deleted_ms is None or self.deleted_ms >= at_ms
 
 
-def owner_of(tenure: Tenure, tenures: Iterable[Tenure]) -> str:
+def owner_of(tenure: OwnershipPeriod, tenures: Iterable[OwnershipPeriod]) -> str:
     """Return the owner of one of a name's tenures; "alice (deleted)" for an earlier alice."""
     since_ms = tenure.account_created_ms
     if tenure.lasts_until(since_ms + 1):
@@ -66,7 +66,7 @@ def account_of(owner: str) -> str:
     return owner.removesuffix(_DELETED)
 
 
-def owner_at(tenures: Iterable[Tenure], at_ms: int, account: str = "") -> str:
+def owner_at(tenures: Iterable[OwnershipPeriod], at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or else was the next to have it.
 
     Args:
@@ -78,7 +78,7 @@ def owner_at(tenures: Iterable[Tenure], at_ms: int, account: str = "") -> str:
     return account if first is None else owner_of(first, known)
 
 
-def last_owner_at(tenures: Iterable[Tenure], at_ms: int) -> str:
+def last_owner_at(tenures: Iterable[OwnershipPeriod], at_ms: int) -> str:
     """Return the owner of the last bucket that got a name by a time, or else of the first one."""
     known = sorted(tenures, key=lambda one: (one.created_ms, one.account))
     earlier = [one for one in known if one.created_ms <= at_ms]

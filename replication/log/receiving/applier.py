@@ -16,7 +16,7 @@ from django.db import OperationalError, connection, transaction
 
 from replication.core.events import PLACED, REFILLS, REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.own_region import why_it_stays
+from replication.core.own_region import local_only_reason
 from replication.log import (
     bodies,
     bucket_state,
@@ -26,7 +26,7 @@ from replication.log import (
     region_hooks,
     registers,
 )
-from replication.log.bucket_state import Places
+from replication.log.bucket_state import BucketResolver
 from replication.log.core import clock_skew
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_results import DELIVERED_CODES
@@ -34,7 +34,7 @@ from replication.log.core.envelope import Batch, ItemResult
 from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import stand_ins
 from replication.log.region_hooks import Gate
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
@@ -115,7 +115,7 @@ class _BatchState:
         self.written: frozenset[Dot] = frozenset()
         self.may_be_elsewhere: frozenset[Dot] = frozenset()
         self.has_savepoints = False
-        self.places = Places(batch.bucket_records)
+        self.places = BucketResolver(batch.bucket_records)
         self.sent_through = {} if self.is_member else batch.through
 
 
@@ -126,7 +126,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
         is_admitted: Whether the gate has admitted these events before, and held them back.
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
-    accepted, results = (list(batch.events), {}) if is_admitted else _screen(batch, gate)
+    accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
     try:
         applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender, gate)))
     except _ApplyError:
@@ -139,7 +139,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     # A lane back to the sender only skips these events, which can wait for the sweep.
     if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):
         for shard in shards:
-            doorbell.ring(shard)
+            notifier.notify(shard)
     has_retries = False
     for result in applied:
         results[result.actor, result.seq] = result
@@ -158,7 +158,7 @@ def _result(
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
 
 
-def _screen(
+def _validate_events(
     batch: Batch, gate: Gate | None
 ) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
     """Return the events that can be applied now, and the results of the others.
@@ -169,15 +169,15 @@ def _screen(
     refused: dict[Dot, ItemResult] = {}
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
     for arrived in batch.events:
-        result = _refused_register(arrived) if arrived.kind in REGISTER_KINDS else None
+        result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
         if isinstance(event, ItemResult):
             refused[event.actor, event.seq] = event
             continue
         if event.hlc > newest_hlc or PLACED in event.payload:
-            result = result or _refused_clock(event)
+            result = result or _check_clock_skew(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _refused_bodies(event, batch, is_member=gate is None)
+            result = result or _check_bodies(event, batch, is_member=gate is None)
         if result is None:
             accepted.append(event)
         else:
@@ -190,7 +190,7 @@ def _screen(
     return accepted, refused
 
 
-def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
+def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
     newest = max(event.hlc, decided_hlc(entries.placing_of(event)))
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
@@ -199,7 +199,7 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
 
 
-def _refused_register(event: ReplicationEvent) -> ItemResult | None:
+def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
     if registers.is_defined(scope):
         return None
@@ -207,7 +207,7 @@ def _refused_register(event: ReplicationEvent) -> ItemResult | None:
     return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
-def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
+def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
     """Return a refusal if a body of an object is broken, or is not here and must be."""
     for sha256, size_bytes in entries.event_bodies(event):
         inline = batch.inline_bodies.get(sha256)
@@ -229,13 +229,13 @@ def _is_obsolete(event: ReplicationEvent) -> bool:
 
     Nobody will read the bytes then, and the sender may no longer have them.
     """
-    place = bucket_state.known_place(event.bucket_incarnation)
+    place = bucket_state.find_known_bucket(event.bucket_incarnation)
     if place is None:
         return False
     stamp = Stamp(event.actor, event.seq, event.hlc)
     change = Sibling(stamp, event.context, version_id=event.version_id)
-    if place.is_too_late(event):
-        return not stand_ins.may_return(event, place)
+    if place.is_covered_by_delete(event):
+        return not stand_ins.may_refill(event, place)
     with suppress(EntryDamaged):
         return versions.is_replaced(place.bucket, event.key, change)
     return False
@@ -257,24 +257,26 @@ def _apply_all(
     observe_clocks(events)
     state.has_savepoints = has_savepoints
     if not state.is_member:
-        state.logged = event_log.logged((event.actor, event.seq) for event in events)
+        state.logged = event_log.logged_dots((event.actor, event.seq) for event in events)
         state.may_be_elsewhere = stand_ins.candidates(events, state.places)
     if len(events) > 1 and not has_savepoints:
-        state.written = _write_together(events, ranges, state)
+        state.written = _bulk_write_new_keys(events, ranges, state)
     for event in events:
         is_copy = entries.is_copy(event)
         is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
         is_duplicate = is_known and not is_copy
         if is_duplicate and (event.actor, event.seq) not in state.may_be_elsewhere:
-            results.append(_duplicate(event, state))
+            results.append(_duplicate_result(event, state))
             continue
         try:
             with transaction.atomic() if has_savepoints else nullcontext():
-                result, shard = _apply_in_its_place(event, state, is_duplicate=is_duplicate)
+                result, shard = _apply_or_redirect_to_stand_in(
+                    event, state, is_duplicate=is_duplicate
+                )
         except Exception as error:
             if not has_savepoints:
                 raise _ApplyError from error
-            results.append(_failure(event, error))
+            results.append(_failure_result(event, error))
             continue
         if not is_copy and result.code in DELIVERED_CODES:
             new[event.actor].add(event.seq)
@@ -287,7 +289,7 @@ def _apply_all(
     return results, shards
 
 
-def _apply_in_its_place(
+def _apply_or_redirect_to_stand_in(
     event: ReplicationEvent, state: _BatchState, *, is_duplicate: bool
 ) -> tuple[ItemResult, int | None]:
     """Apply an event. If this region has its version in another place, that goes to a stand-in."""
@@ -295,11 +297,11 @@ def _apply_in_its_place(
         outcome = stand_ins.apply(
             event, state.places, state.batch.inline_bodies, state.gate.protect
         )
-        if isinstance(outcome, stand_ins.Handled):
+        if isinstance(outcome, stand_ins.StandInResult):
             return _result(event, outcome.code, outcome.reason), outcome.shard
         event = outcome
     if is_duplicate:
-        return _duplicate(event, state), None
+        return _duplicate_result(event, state), None
     is_placed = state.is_member and PLACED in event.payload
     kept_shard = stand_ins.keep_former_copy(event, state.places) if is_placed else None
     result, shard = _apply_unless_protected(event, state)
@@ -317,11 +319,11 @@ def _apply_unless_protected(
         if isinstance(checked, ItemResult):
             return checked, None
         event = checked
-    code, shard = _apply(event, state)
+    code, shard = _apply_event(event, state)
     return _result(event, code, newer=state.newer.get(dot)), shard
 
 
-def _write_together(
+def _bulk_write_new_keys(
     events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
 ) -> frozenset[Dot]:
     """Write the objects whose keys hold nothing here with a few statements for all of them."""
@@ -333,7 +335,7 @@ def _write_together(
         raise _ApplyError from error
 
 
-def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
+def _failure_result(event: ReplicationEvent, error: Exception) -> ItemResult:
     if isinstance(error, OperationalError):
         # The database is full or busy; the event is sent again.
         logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
@@ -347,7 +349,7 @@ def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
     )
 
 
-def _duplicate(event: ReplicationEvent, state: _BatchState) -> ItemResult:
+def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult:
     """Return the result of an event that was applied before.
 
     A writer may wait for it only now, so it learns what readers see instead.
@@ -358,17 +360,17 @@ def _duplicate(event: ReplicationEvent, state: _BatchState) -> ItemResult:
     place = state.places.find(event)
     if place is None:
         return result
-    return replace(result, newer=versions.newer_for(entries.event_entry(event, place.bucket)))
+    return replace(result, newer=versions.newer_for(entries.entry_from_event(event, place.bucket)))
 
 
-def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None]:
+def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None]:
     """Apply an event; return its result code, and the shard of this node's log that passes it on.
 
     Members send their changes to all others themselves. An event of another region reaches one
     node, which logs it for its own region under the event's own dot.
     """
     is_from_here = event.origin_region == settings.RS3GW_REGION
-    if not is_from_here and why_it_stays(event.kind, event.payload):
+    if not is_from_here and local_only_reason(event.kind, event.payload):
         # It is not passed on either: members of an earlier release would carry it out.
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)
@@ -383,7 +385,7 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
     is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
     if is_new_copy or entries.placing_of(event) != HERE:
         # The later state or place of a change replaces the earlier one in the log too.
-        event_log.take_out(event)
+        event_log.remove_event(event)
     elif (event.actor, event.seq) in state.logged:
         return code, None
     shard = shard_of(event)
@@ -405,23 +407,23 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
         inline = state.batch.inline_bodies.get(sha256)
         if inline is not None:
             rows.upsert_inline(sha256, inline)
-    entry = entries.event_entry(event, place.bucket)
+    entry = entries.entry_from_event(event, place.bucket)
     if entry.is_stand_in:
-        place.drop_deleted_values()
+        place.purge_tombstones()
     merged = versions.merge_copy(entry, may_be_elsewhere=state.has_savepoints)
     if "changes" in event.payload:
-        for attribute in entries.event_changes(event):
+        for attribute in entries.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
     if merged.newer is not None:
         state.newer[dot] = merged.newer
-    state.places.settle(place)
+    state.places.recompute_if_needed(place)
     return merged.outcome
 
 
 def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
     if state.places.find(event) is None:
         return "stale_bucket"
-    version, attribute = entries.event_attribute(event)
+    version, attribute = entries.attribute_from_event(event)
     if version_attributes.write(version, attribute):
         return "applied"
     state.newer[event.actor, event.seq] = Newer(
@@ -431,7 +433,7 @@ def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_create_bucket(event: ReplicationEvent, state: _BatchState) -> str:
-    state.places.forget()
+    state.places.clear_cache()
     bucket_state.apply_create(
         name=event.bucket,
         incarnation=event.bucket_incarnation,
@@ -443,7 +445,7 @@ def _apply_create_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
-    state.places.forget()
+    state.places.clear_cache()
     named = event.payload.get("incarnations")
     incarnations = [str(i) for i in named] if isinstance(named, list) else []
     context = event.payload.get("context")
@@ -455,7 +457,7 @@ def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
     # A job sends the settings that its source has now, however old they are.
     if state.places.find(event) is None and not (
-        entries.is_copy(event) and bucket_state.known_place(event.bucket_incarnation)
+        entries.is_copy(event) and bucket_state.find_known_bucket(event.bucket_incarnation)
     ):
         return "stale_bucket"
     name, field = SETTING_NAMES[event.kind]
@@ -514,7 +516,7 @@ def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
 
 
 def write_new_keys(
-    events: Sequence[ReplicationEvent], places: Places, inline: Mapping[str, bytes]
+    events: Sequence[ReplicationEvent], places: BucketResolver, inline: Mapping[str, bytes]
 ) -> frozenset[Dot]:
     """Write the objects whose keys hold nothing here, in the caller's transaction.
 
@@ -533,7 +535,7 @@ def write_new_keys(
             placed.append((event, place.bucket))
     free = versions.keys_without_versions([(bucket.pk, event.key) for event, bucket in placed])
     new_entries = [
-        entries.event_entry(event, bucket)
+        entries.entry_from_event(event, bucket)
         for event, bucket in placed
         if (bucket.pk, event.key) in free
     ]

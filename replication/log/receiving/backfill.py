@@ -19,7 +19,7 @@ from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many
 from replication.core.events import ReplicationEvent
 from replication.log import bodies, bucket_state, entries, registers
-from replication.log.bucket_state import Places
+from replication.log.bucket_state import BucketResolver
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.member_endpoints import (
@@ -43,8 +43,8 @@ from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
-JOIN_ROWS = 50
-ASK_TIMEOUT_SECONDS = 5.0
+MERGE_ROWS = 50
+REQUEST_TIMEOUT_SECONDS = 5.0
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE id > %s ORDER BY id LIMIT %s"
@@ -63,7 +63,7 @@ def encode_page(after_row_id: int) -> bytes:
     return _encode_rows(database.fetch_all(_PAGE, (after_row_id, PAGE_ROWS)))
 
 
-def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
+def encode_writer_page(actor: int, after_seq: int, after_row_id: int) -> bytes:
     """Return a page of the changes of one writer that are left here, as `encode_page` does.
 
     `after_row_id` is where the previous page ended; 0 for the first page.
@@ -72,7 +72,7 @@ def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
     return _encode_rows(database.fetch_all(_WRITTEN, parameters))
 
 
-def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
+def encode_entries_by_dot(dots: Sequence[tuple[int, int]]) -> bytes:
     """Return the entries with these dots that are still here; at most `PAGE_ROWS`."""
     return _encode_rows([row for dot in dots for row in database.fetch_all(_BY_DOT, dot)])
 
@@ -89,7 +89,7 @@ def batch_of(page: Sequence[Entry]) -> Batch:
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
     changed = version_attributes.changed((entry.actor, entry.seq) for entry in page)
     events = tuple(
-        entries.entry_event(
+        entries.event_from_entry(
             entry,
             buckets[entry.bucket_id],
             origin_region=entry.origin_region or settings.RS3GW_REGION,
@@ -104,20 +104,20 @@ def batch_of(page: Sequence[Entry]) -> Batch:
         sender_region=settings.RS3GW_REGION,
         cluster_id=conf.cluster_id(),
         events=events,
-        inline_bodies=inline_of(events),
+        inline_bodies=inline_bodies_of(events),
         through={0: page[-1].row_id or 0} if page else {},
         bucket_records=bucket_records({event.bucket_incarnation for event in events}),
     )
 
 
-def inline_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
+def inline_bodies_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
     named = [body for event in events for body in entries.event_bodies(event)]
     return rows.read_inlines(sorted({sha256 for sha256, size in named if bodies.is_inline(size)}))
 
 
 def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
     """Return this node's buckets, registers and frontiers, or those of one bucket."""
-    buckets, wanted = Bucket.objects.order_by("id"), registers.replicated().order_by("id")
+    buckets, wanted = Bucket.objects.order_by("id"), registers.replicated_registers().order_by("id")
     if bucket_name:
         buckets = buckets.filter(name=bucket_name)
         wanted = wanted.filter(scope__in=[f"bucket:{bucket.incarnation}" for bucket in buckets])
@@ -150,9 +150,9 @@ def copy_from(node: NodeInfo) -> int:
         PeerError: The member stopped answering. Copying again is safe.
     """
     snapshot = call(node, READ_REGISTERS, RegisterQuery())
-    join_control(snapshot)
+    merge_control_snapshot(snapshot)
     count = _copy_entries(node)
-    take_frontiers(snapshot["frontiers"])
+    adopt_frontiers(snapshot["frontiers"])
     return count
 
 
@@ -162,11 +162,11 @@ def _copy_entries(node: NodeInfo) -> int:
         batch = call(node, ENTRY_PAGE.parsed_by(decode_batch), PageQuery(after=after))
         if not batch.through:
             return count
-        join(batch)
+        merge_entries(batch)
         after, count = batch.through[0], count + len(batch.events)
 
 
-def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
+def fetch_registers(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
     """Ask nodes of this region at once, by `host:port`, for the registers of a scope by name.
 
     The value of a deleted register is None. The result is empty if no node answers.
@@ -180,7 +180,7 @@ def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
         }
 
     clients, endpoint = map(transport.PeerClient, addresses), READ_REGISTERS.parsed_by(of_scope)
-    replies = call_many(clients, endpoint, RegisterQuery(), timeout_seconds=ASK_TIMEOUT_SECONDS)
+    replies = call_many(clients, endpoint, RegisterQuery(), timeout_seconds=REQUEST_TIMEOUT_SECONDS)
     for address, error in replies.errors.items():
         logger.info("%s did not return its settings: %s", address, error)
     return {
@@ -188,19 +188,19 @@ def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
     }
 
 
-def join(batch: Batch) -> None:
+def merge_entries(batch: Batch) -> None:
     """Merge entries of another node into this node's own, a few at a time.
 
     On SQLite this blocks all other writes of this node, even noting a heartbeat.
     """
-    for first in range(0, len(batch.events), JOIN_ROWS):
-        part = replace(batch, events=batch.events[first : first + JOIN_ROWS])
-        commit.run(partial(join_page, part))
+    for first in range(0, len(batch.events), MERGE_ROWS):
+        part = replace(batch, events=batch.events[first : first + MERGE_ROWS])
+        commit.run(partial(merge_page, part))
 
 
-def join_page(batch: Batch) -> None:
+def merge_page(batch: Batch) -> None:
     """Merge a page of entries into this node's own, in the caller's transaction."""
-    places = Places(batch.bucket_records)
+    places = BucketResolver(batch.bucket_records)
     applier.observe_clocks(batch.events)
     written = applier.write_new_keys(batch.events, places, batch.inline_bodies)
     for event in batch.events:
@@ -211,19 +211,19 @@ def join_page(batch: Batch) -> None:
             inline = batch.inline_bodies.get(sha256)
             if inline is not None and rows.is_whole(sha256, inline):
                 rows.upsert_inline(sha256, inline)
-        versions.merge_copy(entries.event_entry(event, place.bucket), may_be_elsewhere=True)
-        for attribute in entries.event_changes(event):
+        versions.merge_copy(entries.entry_from_event(event, place.bucket), may_be_elsewhere=True)
+        for attribute in entries.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
-        places.settle(place)
+        places.recompute_if_needed(place)
 
 
-def join_control(snapshot: Mapping[str, Any]) -> None:
+def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     commit.run(lambda: _apply_snapshot(snapshot))
 
 
-def take_frontiers(frontiers: Mapping[str, int]) -> None:
+def adopt_frontiers(frontiers: Mapping[str, int]) -> None:
     """Count as applied what another node had applied before its entries were copied."""
-    commit.run(lambda: _take_frontiers(frontiers))
+    commit.run(lambda: _adopt_frontiers(frontiers))
 
 
 def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
@@ -235,17 +235,17 @@ def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
     for record in snapshot["buckets"]:
         bucket_state.create_from_record(record["incarnation"], record)
         if record["delete_hlc"]:
-            bucket_state.apply_known_delete(
+            bucket_state.apply_delete_from_snapshot(
                 record["incarnation"],
                 record["delete_hlc"],
                 VectorClock.from_json(record["delete_context"]),
             )
     for record in snapshot["registers"]:
         if registers.is_defined(record["scope"]):
-            _join_register(record)
+            _merge_register(record)
 
 
-def _join_register(record: Mapping[str, Any]) -> None:
+def _merge_register(record: Mapping[str, Any]) -> None:
     stamp = Stamp(record["actor"], record["seq"], record["hlc"])
     row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
     if row is not None and Stamp(row.actor, row.seq, row.hlc) == stamp:
@@ -254,7 +254,7 @@ def _join_register(record: Mapping[str, Any]) -> None:
     registers.write(record["scope"], record["name"], value, stamp=stamp, author=record["author"])
 
 
-def _take_frontiers(frontiers: Mapping[str, int]) -> None:
+def _adopt_frontiers(frontiers: Mapping[str, int]) -> None:
     own_writers = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
     for text, frontier in frontiers.items():
         actor = int(text)

@@ -17,7 +17,7 @@ from cluster import selectors as cluster_selectors
 from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_state, entries, event_log, notification_hooks
-from replication.log.bucket_state import Place, Places
+from replication.log.bucket_state import BucketResolver, ResolvedBucket
 from replication.log.core.envelope import ItemResult
 from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, identity
@@ -42,7 +42,7 @@ _KEYS = 'SELECT key FROM storage_objectversion WHERE "placing" >= %s AND bucket_
 
 
 @dataclass(frozen=True, slots=True)
-class _Row:
+class _StoredLocation:
     """Where a dot is stored."""
 
     bucket_id: int
@@ -55,7 +55,7 @@ class _Row:
 
 
 @dataclass(frozen=True, slots=True)
-class Handled:
+class StandInResult:
     """The result of a change for a second place, and the shard of the log that passes it on."""
 
     code: str
@@ -63,7 +63,7 @@ class Handled:
     shard: int | None = None
 
 
-def is_forged(event: ReplicationEvent) -> bool:
+def has_member_only_fields(event: ReplicationEvent) -> bool:
     """Return whether an event has fields that only members may send."""
     payload = event.payload
     is_named = ORIGINAL in payload or OF_ORIGINAL in payload
@@ -72,10 +72,10 @@ def is_forged(event: ReplicationEvent) -> bool:
     )
 
 
-def candidates(events: Sequence[ReplicationEvent], places: Places) -> frozenset[Dot]:
+def candidates(events: Sequence[ReplicationEvent], places: BucketResolver) -> frozenset[Dot]:
     """Return the dots of the events that `apply` must look at; a few queries for a whole batch."""
     of_keys = [event for event in events if event.kind in entries.KEY_KINDS]
-    stored = _rows_of(filter(None, map(_version_of, of_keys)))
+    stored = _stored_locations(filter(None, map(_version_of, of_keys)))
     repeated = Counter((event.actor, event.seq) for event in of_keys)
     found = {dot for dot, count in repeated.items() if count > 1}
     copies: dict[int, list[ReplicationEvent]] = defaultdict(list)
@@ -108,40 +108,40 @@ def _version_of(event: ReplicationEvent) -> Dot | None:
     return None
 
 
-def _rows_of(dots: Iterable[Dot]) -> dict[Dot, _Row]:
+def _stored_locations(dots: Iterable[Dot]) -> dict[Dot, _StoredLocation]:
     by_actor: dict[int, set[int]] = defaultdict(set)
     for actor, seq in dots:
         by_actor[actor].add(seq)
     return {
-        (actor, seq): _Row(*values)
+        (actor, seq): _StoredLocation(*values)
         for actor, seqs in by_actor.items()
         for seq, *values in database.fetch_in(_STORED, (actor,), sorted(seqs))
     }
 
 
 def apply(
-    event: ReplicationEvent, places: Places, inline: Mapping[str, bytes], protect: Protect
-) -> Handled | ReplicationEvent:
+    event: ReplicationEvent, places: BucketResolver, inline: Mapping[str, bytes], protect: Protect
+) -> StandInResult | ReplicationEvent:
     """Apply another region's change to a stand-in; if it needs none, return the event to apply.
 
     Runs in the caller's transaction, which has locked the key.
     """
     dot, found = _version_of(event), places.find(event)
-    place, is_too_late = found or _place_of_return(event), found is None
+    place, is_too_late = found or _prepare_bucket_for_refill(event), found is None
     if dot is None or place is None:
         return event
-    bucket, row = place.bucket, _rows_of([dot]).get(dot)
+    bucket, row = place.bucket, _stored_locations([dot]).get(dot)
     if row is not None and row.is_at(bucket, event.key):
         return event
     if row is not None and row.origin_region == settings.RS3GW_REGION:
         # Other regions neither move nor multiply what was written here.
-        return Handled("superseded")
+        return StandInResult("superseded")
     siblings = rows.read_siblings(bucket.pk, event.key)
     current = next((s for s in siblings if (s.stamp.actor, s.stamp.seq) == dot), None)
     if event.kind not in entries.OBJECT_KINDS:
         if current is not None:
             return _change_attribute(event, bucket, current, protect)
-        return event if row is None else Handled("superseded")
+        return event if row is None else StandInResult("superseded")
     if current is None and not is_too_late:
         if row is None:
             return event
@@ -149,13 +149,13 @@ def apply(
             return replace(event, payload={**event.payload, MOVES: True})
         if is_away(row.placing) and PLACED not in event.payload:
             # The log repeats a write whose copy a rule has removed since. A job decides about it.
-            return Handled("duplicate")
+            return StandInResult("duplicate")
     handled = _write_version(event, bucket, siblings, inline, protect)
-    places.settle(place)
+    places.recompute_if_needed(place)
     return handled
 
 
-def keep_former_copy(event: ReplicationEvent, places: Places) -> int | None:
+def keep_former_copy(event: ReplicationEvent, places: BucketResolver) -> int | None:
     """Leave a stand-in for a copy that a member's event takes away; return the shard of its event.
 
     That member had not yet received the copy in its former place, or it would have kept it there.
@@ -163,7 +163,7 @@ def keep_former_copy(event: ReplicationEvent, places: Places) -> int | None:
     placing, dot = entries.placing_of(event), (event.actor, event.seq)
     if MOVES in event.payload or placing >= STAND_IN:
         return None
-    row = _rows_of([dot]).get(dot)
+    row = _stored_locations([dot]).get(dot)
     if row is None or is_away(row.placing) or row.placing >= placing:
         return None
     place = places.find(event)
@@ -175,22 +175,24 @@ def keep_former_copy(event: ReplicationEvent, places: Places) -> int | None:
     bucket = Bucket.objects.get(pk=row.bucket_id)
     siblings = rows.read_siblings(bucket.pk, row.key)
     [entry] = rows.read_entries([one.row_id for one in siblings if one.row_dot == dot])
-    former = entries.entry_event(entry, bucket, origin_region=row.origin_region)
-    own, shard, position = _store(former, bucket, version_attributes.read(VersionDot(*dot)))
+    former = entries.event_from_entry(entry, bucket, origin_region=row.origin_region)
+    own, shard, position = _store_stand_in(
+        former, bucket, version_attributes.read(VersionDot(*dot))
+    )
     event_log.append(replace(own, created_at_ms=clock.now_ms()), shard=shard, position=position)
     return shard
 
 
-def _place_of_return(event: ReplicationEvent) -> Place | None:
+def _prepare_bucket_for_refill(event: ReplicationEvent) -> ResolvedBucket | None:
     """Make room for a version that was deleted with its bucket; None if it stays deleted."""
-    place = bucket_state.known_place(event.bucket_incarnation)
-    if place is None or not may_return(event, place):
+    place = bucket_state.find_known_bucket(event.bucket_incarnation)
+    if place is None or not may_refill(event, place):
         return None
-    place.drop_deleted_values()
+    place.purge_tombstones()
     return place
 
 
-def may_return(event: ReplicationEvent, place: Place) -> bool:
+def may_refill(event: ReplicationEvent, place: ResolvedBucket) -> bool:
     """Return whether a version that was deleted with its bucket is stored again.
 
     Any job fills a bucket that was made again. Only a job that refills brings a deleted one back.
@@ -205,16 +207,16 @@ def _write_version(
     siblings: Sequence[Sibling],
     inline: Mapping[str, bytes],
     protect: Protect,
-) -> Handled:
+) -> StandInResult:
     same = [one for one in siblings if one.version_id == event.version_id]
-    result = join(same, versions.sibling_of(entries.event_entry(event, bucket)))
+    result = join(same, versions.sibling_of(entries.entry_from_event(event, bucket)))
     if result.outcome != "applied":
-        return Handled(result.outcome)
+        return StandInResult(result.outcome)
     if old_members := cluster_selectors.nodes_without(FEATURE):
-        return _wait_for_upgrade(event, old_members)
+        return _refuse_until_upgrade(event, old_members)
     checked = protect(event, bucket)
     if isinstance(checked, ItemResult):
-        return Handled(checked.code, checked.reason)
+        return StandInResult(checked.code, checked.reason)
     for sha256, _ in entries.event_bodies(checked):
         if sha256 in inline:
             rows.upsert_inline(sha256, inline[sha256])
@@ -222,41 +224,43 @@ def _write_version(
     # Tags and locks that were set here outlast a new decision of the rule.
     earlier = [one.row_dot for one in result.dropped if one.stamp == written]
     changes = [change for dot in earlier for change in version_attributes.read(VersionDot(*dot))]
-    own, shard, position = _store(checked, bucket, [*changes, *entries.event_changes(checked)])
-    return _log(own, checked, bucket, shard, position)
+    own, shard, position = _store_stand_in(
+        checked, bucket, [*changes, *entries.changed_attributes(checked)]
+    )
+    return _append_to_log(own, checked, bucket, shard, position)
 
 
-def _store(
+def _store_stand_in(
     event: ReplicationEvent, bucket: Bucket, changes: Iterable[Attribute]
 ) -> tuple[ReplicationEvent, int, int]:
     """Store the stand-in of a version; return its event, and the shard and position for that."""
     shard = clock_shards.shard_of(bucket.name, event.key)
     stamp, position = rows.take_stamp(shard, clock.now_ms())
-    entry, version = _stand_in(event, bucket, stamp), VersionDot(stamp.actor, stamp.seq)
+    entry, version = _stand_in_entry(event, bucket, stamp), VersionDot(stamp.actor, stamp.seq)
     for change in changes:
         version_attributes.write(version, change)
     versions.merge_entry(entry, inline=None)
-    own = entries.entry_event(
+    own = entries.event_from_entry(
         entry, bucket, origin_region=settings.RS3GW_REGION, changes=version_attributes.read(version)
     )
     return own, shard, position
 
 
-def _stand_in(event: ReplicationEvent, bucket: Bucket, stamp: Stamp) -> Entry:
+def _stand_in_entry(event: ReplicationEvent, bucket: Bucket, stamp: Stamp) -> Entry:
     """Return the version of an event under a dot of this node. Time and context stay."""
-    entry = entries.event_entry(event, bucket)
+    entry = entries.entry_from_event(event, bucket)
     return replace(
         entry,
         actor=stamp.actor,
         seq=stamp.seq,
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,
-        headers=replace(entry.headers, original=_original(event)),
+        headers=replace(entry.headers, original=_original_reference(event)),
         placing=STAND_IN + entry.placing,
     )
 
 
-def _original(event: ReplicationEvent) -> dict[str, int | str]:
+def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
     return {
         "actor": event.actor,
         "seq": event.seq,
@@ -265,28 +269,30 @@ def _original(event: ReplicationEvent) -> dict[str, int | str]:
     }
 
 
-def _wait_for_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> Handled:
+def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
     """Refuse a version, because older members would take its stand-in for a write of its own."""
     if not entries.is_copy(event) or is_away(entries.placing_of(event)):
         # A lane goes on. The copy job of the rule reports the version as missing.
-        return Handled("superseded")
+        return StandInResult("superseded")
     message = f"it has this version in another place; upgrade {', '.join(old_members)} there"
-    return Handled("parked", reason_text(Cause.NEEDS_UPGRADE, message))
+    return StandInResult("parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
 def _change_attribute(
     event: ReplicationEvent, bucket: Bucket, stand_in: Sibling, protect: Protect
-) -> Handled:
+) -> StandInResult:
     checked = protect(event, bucket)
     if isinstance(checked, ItemResult):
-        return Handled(checked.code, checked.reason)
+        return StandInResult(checked.code, checked.reason)
     actor, seq = stand_in.row_dot
-    if not version_attributes.write(VersionDot(actor, seq), entries.event_attribute(checked)[1]):
-        return Handled("superseded")
+    if not version_attributes.write(
+        VersionDot(actor, seq), entries.attribute_from_event(checked)[1]
+    ):
+        return StandInResult("superseded")
     shard = clock_shards.shard_of(bucket.name, event.key)
     stamp, position = rows.take_stamp(shard, clock.now_ms())
     payload = {name: value for name, value in checked.payload.items() if name != NOTIFY}
-    payload |= {"of_actor": actor, "of_seq": seq, ORIGINAL: _original(event)}
+    payload |= {"of_actor": actor, "of_seq": seq, ORIGINAL: _original_reference(event)}
     payload[OF_ORIGINAL] = [stand_in.stamp.actor, stand_in.stamp.seq]
     own = replace(
         checked,
@@ -297,12 +303,12 @@ def _change_attribute(
         via=(),
         payload=payload,
     )
-    return _log(own, checked, bucket, shard, position)
+    return _append_to_log(own, checked, bucket, shard, position)
 
 
-def _log(
+def _append_to_log(
     own: ReplicationEvent, arrived: ReplicationEvent, bucket: Bucket, shard: int, position: int
-) -> Handled:
+) -> StandInResult:
     """Log this node's event for the members, with the notifications of the one that arrived."""
     # Members count it among this node's changes, which they do not for copies.
     payload = {name: value for name, value in own.payload.items() if name not in (COPIED, REFILLS)}
@@ -311,4 +317,4 @@ def _log(
         payload = dict(attached.payload)
     own = replace(own, payload=payload, created_at_ms=clock.now_ms())
     event_log.append(own, shard=shard, position=position)
-    return Handled("applied", shard=shard)
+    return StandInResult("applied", shard=shard)

@@ -25,13 +25,13 @@ def release_due() -> bool:
         return False
     now = clock.utcnow()
     for lane in lanes.all_lanes():
-        for due in _due(_parked.filter(lane=lane), now):
+        for due in _due_querysets(_parked.filter(lane=lane), now):
             if batch := list(due.only("pk")[:RELEASED_MAX]):
                 operator_actions.retry_parked(batch)
     return True
 
 
-def _due(parked: QuerySet[Delivery], now: datetime) -> list[QuerySet[Delivery]]:
+def _due_querysets(parked: QuerySet[Delivery], now: datetime) -> list[QuerySet[Delivery]]:
     """Return queries for the due changes of a lane. They are separate so that an index is used."""
     # Earlier releases parked changes without a time.
     due = [parked.filter(next_attempt_at__isnull=True), parked.filter(next_attempt_at__lte=now)]

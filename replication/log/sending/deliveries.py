@@ -17,12 +17,12 @@ from cluster import transport as cluster_transport
 from replication.core import failure_causes
 from replication.core.events import ReplicationEvent
 from replication.log.core import batch_results, batch_size_and_backoff, clock_skew
-from replication.log.core.batch_results import UNFINISHED_CODE, Settlement
+from replication.log.core.batch_results import UNFINISHED_CODE, BatchOutcome
 from replication.log.core.batch_size_and_backoff import RampLimits, Window
 from replication.log.core.circuit_breaker import Outcome, Permission
-from replication.log.core.envelope import ItemResult, names_of
+from replication.log.core.envelope import ItemResult, format_dot_ranges
 from replication.log.event_log import LogEntry
-from replication.log.senders import Parcel, Retries, Route, Sender
+from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import lanes, link_breakers
 from replication.log.sending.link_breakers import LinkKey
 from replication.log.status import lane_counters
@@ -51,7 +51,7 @@ def window(link: LinkKey) -> Window:
     return _windows.get(link, _FULL)
 
 
-def begin_trial(link: LinkKey) -> None:
+def shrink_window_for_probe(link: LinkKey) -> None:
     """Send as little as possible until the destination has shown that it works again."""
     with _lock:
         _windows[link] = Window(share=_limits().floor_share, moved_at=clock.monotonic())
@@ -68,12 +68,12 @@ def connect(link: LinkKey, route: Route) -> Sender | None:
         return None
     sender = route.connect()
     if permission is Permission.PROBE:
-        begin_trial(link)
+        shrink_window_for_probe(link)
         sender.ping()
     return sender
 
 
-def note_success(link: LinkKey, took_seconds: float = 0.0) -> None:
+def record_success(link: LinkKey, took_seconds: float = 0.0) -> None:
     """Note that a destination took a batch, and how long that took."""
     if link in _windows:
         with _lock:
@@ -82,18 +82,18 @@ def note_success(link: LinkKey, took_seconds: float = 0.0) -> None:
             )
             if _windows[link].is_full:
                 del _windows[link]
-    if link_breakers.record(link, Outcome.OK):
+    if link_breakers.record_outcome(link, Outcome.OK):
         with _lock:
-            _windows[link] = batch_size_and_backoff.recovering(
+            _windows[link] = batch_size_and_backoff.recovery_window(
                 now=clock.monotonic(), limits=_limits()
             )
         lanes.wake_lanes(link.destination, kind=link.kind)
 
 
-def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
+def record_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
     """Note that a request failed; return how many seconds a busy destination asks to wait."""
     outcome = link_breakers.outcome_of(error)
-    link_breakers.record(link, outcome, error.message)
+    link_breakers.record_outcome(link, outcome, error.message)
     if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
         with _lock:
             _windows[link] = batch_size_and_backoff.after_busy(
@@ -103,9 +103,9 @@ def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | N
     return None
 
 
-def record(
+def record_results(
     lane: Lane,
-    parcels: Sequence[Parcel],
+    parcels: Sequence[OutgoingEvent],
     results: Sequence[ItemResult],
     retries: Retries,
     started: float,
@@ -120,19 +120,21 @@ def record(
     for parcel in parcels:
         position, event = parcel.entry.position, parcel.entry.event
         entries[position], ages[position] = parcel.entry, now - event.created_at_ms / 1000
-        sent.append(batch_results.Sent(position, event.actor, event.seq))
+        sent.append(batch_results.SentEvent(position, event.actor, event.seq))
     attempts = {parcel.entry.position: row.attempts for row, parcel in retries}
-    outcome = batch_results.settle(
+    outcome = batch_results.classify_results(
         sent, results, cursor=lane.cursor, attempts=attempts, now=now, rng=_RNG
     )
-    lane_counters.arrived(lane.pk, [ages[position] for position in outcome.acked])
+    lane_counters.record_delivery_ages(lane.pk, [ages[position] for position in outcome.acked])
     if outcome.retry or outcome.parked:
         _save_failures(lane, entries, outcome)
     log_sent(lane, entries, outcome, started)
     return set(outcome.acked), max([0.0, *ages.values()])
 
 
-def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement) -> None:
+def _save_failures(
+    lane: Lane, by_position: Mapping[int, LogEntry], settlement: BatchOutcome
+) -> None:
     """Save the rows of a batch at once: a commit for each would hold up the events behind them."""
     now = clock.utcnow()
 
@@ -140,7 +142,7 @@ def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: 
         if answer.startswith(UNFINISHED_CODE):
             columns |= {"cause": "", "reason": answer.removeprefix(UNFINISHED_CODE).strip()}
         else:
-            cause, message = failure_causes.read(answer)
+            cause, message = failure_causes.parse_refusal(answer)
             columns |= {"cause": cause.value, "reason": message}
         return Delivery(lane=lane, event_id=by_position[position].row_id, created_at=now, **columns)
 
@@ -179,7 +181,7 @@ def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: 
 
 def _parked_until(answer: str, now: datetime) -> datetime | None:
     """Return when `early_changes` sends a parked event again; None if it waits for a person."""
-    cause, message = failure_causes.read(answer)
+    cause, message = failure_causes.parse_refusal(answer)
     if cause is not failure_causes.Cause.CLOCK_SKEW:
         return None
     limit = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
@@ -187,7 +189,7 @@ def _parked_until(answer: str, now: datetime) -> datetime | None:
 
 
 def log_sent(
-    lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement, started: float
+    lane: Lane, by_position: Mapping[int, LogEntry], settlement: BatchOutcome, started: float
 ) -> None:
     """Log the outcome of a batch."""
     where = {"destination": lane.destination, "kind": str(lane.destination_kind)}
@@ -227,7 +229,7 @@ def _log_failures(
     """Log failures by cause: one cause may concern every object of a bucket."""
     by_cause: dict[str, list[tuple[ReplicationEvent, str]]] = {}
     for event, answer in failed:
-        cause, message = failure_causes.read(answer)
+        cause, message = failure_causes.parse_refusal(answer)
         by_cause.setdefault(cause.value, []).append((event, message))
     for name, group in by_cause.items():
         first, message = group[0]
@@ -241,7 +243,7 @@ def _names_by_line(events: Sequence[ReplicationEvent]) -> list[dict[str, Any]]:
     lines = []
     for first in range(0, len(events), EVENTS_PER_LINE):
         some = events[first : first + EVENTS_PER_LINE]
-        dots = names_of([(event.actor, event.seq) for event in some])
+        dots = format_dot_ranges([(event.actor, event.seq) for event in some])
         requests = list(dict.fromkeys([request_of(event.event_id) for event in some]))
         lines.append({"count": len(some), "dots": dots, "requests": requests})
     return lines

@@ -34,7 +34,7 @@ from replication.log.core import batch_results
 from replication.log.core.circuit_breaker import Permission
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
-from replication.log.senders import Parcel, Retries, Route, Send, Sender
+from replication.log.senders import OutgoingEvent, Retries, Route, Send, Sender
 from replication.log.sending import (
     deliveries,
     event_transport,
@@ -67,13 +67,13 @@ _watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2
 _writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
 BATCH_BODY_BYTES_MAX = 4 * 2**20
 # To ask a member what it has costs as much as sending it this many changes once more.
-UNASKED_EVENTS_MAX = 20
+RESEND_EVENTS_MAX = 20
 _ANY_RETRY = (
     "SELECT 1 FROM replication_delivery WHERE lane_id = %s AND state = 'retry' AND stream = '' "
     "LIMIT 1"
 )
 LEASE_LOST = "The lane's lease was lost to another worker."
-NOT_MEANT = "It is not meant for this destination any more."
+NO_LONGER_SELECTED = "It is not meant for this destination any more."
 
 
 class LeasedLane:
@@ -81,7 +81,7 @@ class LeasedLane:
 
     def __init__(self, lane: Lane) -> None:
         self.lane = lane
-        self.link = link_breakers.of_lane(lane)
+        self.link = link_breakers.lane_key(lane)
         self.delivered = 0
         self._events = 0
         self._lag_seconds = 0.0
@@ -105,7 +105,9 @@ class LeasedLane:
             self.save()
         elif self._writing is None or self._writing.done():
             self._finish_writing()
-            self._writing = _writer.submit(_write_in_thread, self.lane, self._take_progress())
+            self._writing = _writer.submit(
+                _save_progress_in_thread, self.lane, self._take_progress()
+            )
 
     def save(self) -> None:
         """Save the progress and renew the lease.
@@ -114,14 +116,14 @@ class LeasedLane:
             NotTried: Another worker has taken the lane.
         """
         self._finish_writing()
-        if self._is_changed and not _write(self.lane, self._take_progress()):
-            raise link_breakers.NotTried(LEASE_LOST)
+        if self._is_changed and not _save_progress(self.lane, self._take_progress()):
+            raise link_breakers.RequestNotSent(LEASE_LOST)
 
     def _finish_writing(self) -> None:
         """Wait for the save under way, so that an older cursor never replaces a newer one."""
         writing, self._writing = self._writing, None
         if writing is not None and not writing.result(lanes.LEASE_SECONDS):
-            raise link_breakers.NotTried(LEASE_LOST)
+            raise link_breakers.RequestNotSent(LEASE_LOST)
 
     def close(self) -> None:
         if self._writing is not None:
@@ -140,7 +142,10 @@ class LeasedLane:
         if not _watching.acquire(blocking=False):
             return False
         try:
-            return worker_wakeup.wait_until(has_grown, self.lane.shard, WATCH_SECONDS) and is_leased
+            return (
+                worker_wakeup.wait_for_log_growth(has_grown, self.lane.shard, WATCH_SECONDS)
+                and is_leased
+            )
         finally:
             _watching.release()
 
@@ -158,20 +163,20 @@ class LeasedLane:
             "last_error": "",
             "last_success_at": clock.utcnow(),
             "last_lag_seconds": self._lag_seconds,
-            **lane_counters.unsaved(self.lane),
+            **lane_counters.take_row_updates(self.lane),
         }
 
 
-def _write(lane: Lane, progress: dict[str, object]) -> bool:
+def _save_progress(lane: Lane, progress: dict[str, object]) -> bool:
     """Save progress and renew the lease; return False if the lease was lost."""
     lease_until = clock.utcnow() + timedelta(seconds=lanes.LEASE_SECONDS)
     return lanes.update_leased(lane, lease_until=lease_until, **progress)
 
 
-def _write_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
+def _save_progress_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
     try:
         # A commit of its own would keep all writers out until the disk has synced it.
-        return commit.run(partial(_write, lane, progress))
+        return commit.run(partial(_save_progress, lane, progress))
     finally:
         release_connections()
 
@@ -187,10 +192,10 @@ class Batch:
         is_last: Whether nothing after it can be sent now.
     """
 
-    parcels: Sequence[Parcel]
+    parcels: Sequence[OutgoingEvent]
     send: Send
     retries: Retries
-    for_streams: Sequence[tuple[Parcel, str]]
+    for_streams: Sequence[tuple[OutgoingEvent, str]]
     end: int
     is_last: bool
 
@@ -225,11 +230,11 @@ class BatchPipeline:
             while clock.monotonic() < deadline and not stopping.is_stopping():
                 batch, self._next = self._next, None
                 if batch is None:
-                    self._record_answered()
+                    self._flush_pending_outcome()
                     batch = self._prepare(self._lane.cursor)
                 if batch is None:
                     # The probe may have been the only request, so record its success.
-                    deliveries.note_success(self._leased.link)
+                    deliveries.record_success(self._leased.link)
                 else:
                     self._send(batch)
                 if batch is None or batch.is_last:
@@ -238,7 +243,7 @@ class BatchPipeline:
                 if self._must_wait_for_limits():
                     return False
         finally:
-            self._record_answered()
+            self._flush_pending_outcome()
         return True
 
     def _prepare(self, after: int, in_flight: Collection[int] = ()) -> Batch | None:
@@ -267,7 +272,9 @@ class BatchPipeline:
         if not new and not retries:
             return None
         selected = filter(None, map(route.select, new))
-        for_lane, for_streams = large_transfers.split(lane, selected, small_bytes_max)
+        for_lane, for_streams = large_transfers.split_lane_and_streams(
+            lane, selected, small_bytes_max
+        )
         parcels = [parcel for _, parcel in retries] + for_lane
         send: Send = partial(sender.send, parcels)
         if parcels and isinstance(sender, PeerSender):
@@ -297,41 +304,41 @@ class BatchPipeline:
         obsolete = [row.pk for row, parcel in retries if parcel is None]
         if obsolete:
             Delivery.objects.filter(pk__in=obsolete).update(
-                state=DeliveryState.SKIPPED, reason=NOT_MEANT, settled_at=clock.utcnow()
+                state=DeliveryState.SKIPPED, reason=NO_LONGER_SELECTED, settled_at=clock.utcnow()
             )
         return [(row, parcel) for row, parcel in retries if parcel is not None]
 
     def _send(self, batch: Batch) -> None:
         if batch.for_streams:
-            large_transfers.leave_to_streams(self._lane, batch.for_streams)
+            large_transfers.defer_to_streams(self._lane, batch.for_streams)
         started = clock.monotonic()
         request_ids.begin_batch()
         # The outcome is logged during the next batch, with the request id of this one.
         context = copy_context()
         results: list[ItemResult] = []
         if batch.parcels:
-            self._flow.meanwhile = partial(self._work_meanwhile, batch)
+            self._flow.idle_callback = partial(self._work_while_waiting, batch)
             sent_bytes, results = self._flow.send(batch.send)
             if self._is_to_region:
                 throttling.charge_rules(batch.parcels, sent_bytes)
-            deliveries.note_success(self._leased.link, clock.monotonic() - started)
-        self._record_answered()
+            deliveries.record_success(self._leased.link, clock.monotonic() - started)
+        self._flush_pending_outcome()
         self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
 
-    def _record_answered(self) -> None:
+    def _flush_pending_outcome(self) -> None:
         """Record the outcome of the batch that was answered last."""
         record, self._pending_record = self._pending_record, None
         if record is not None:
             record()
 
-    def _work_meanwhile(self, batch: Batch) -> None:
+    def _work_while_waiting(self, batch: Batch) -> None:
         """Use the time until the answer arrives; may be called more than once for a batch."""
-        self._record_answered()
+        self._flush_pending_outcome()
         if not batch.is_last and self._next is None:
             self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
 
     def _record_outcome(self, batch: Batch, results: Sequence[ItemResult], started: float) -> None:
-        acked, oldest_seconds = deliveries.record(
+        acked, oldest_seconds = deliveries.record_results(
             self._lane, batch.parcels, results, batch.retries, started
         )
         if batch.retries:
@@ -350,17 +357,17 @@ class BatchPipeline:
             if seconds:
                 clock.sleep(seconds)
             return False
-        lane_counters.sent(lane.pk, 0, seconds)
-        self._record_answered()
+        lane_counters.count_sent(lane.pk, 0, seconds)
+        self._flush_pending_outcome()
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
         return lanes.update_leased(lane, next_attempt_at=next_at)
 
 
-def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool = False) -> int:
+def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, linger: bool = False) -> int:
     """Send what a lane has, unless another worker does; return the number of delivered events.
 
-    No batch begins after `seconds_max`. With `stays`, it waits a moment for more at the end.
+    No batch begins after `seconds_max`. With `linger`, it waits a moment for more at the end.
     """
     delivered = 0
     deadline = clock.monotonic() + seconds_max
@@ -370,7 +377,7 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
             return delivered
         leased = LeasedLane(lane)
         try:
-            can_go_on = _drain_leased(leased, deadline, stays=stays)
+            can_go_on = _drain_leased(leased, deadline, linger=linger)
         finally:
             leased.close()
         delivered += leased.delivered
@@ -381,20 +388,20 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
             return delivered
 
 
-def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool) -> bool:
+def _drain_leased(leased: LeasedLane, deadline: float, *, linger: bool) -> bool:
     """Return whether the lane can go on at once."""
     try:
         pipeline = _connect(leased)
         while pipeline is not None and pipeline.send_all(deadline):
-            has_time = stays and clock.monotonic() < deadline and not stopping.is_stopping()
+            has_time = linger and clock.monotonic() < deadline and not stopping.is_stopping()
             if not has_time or not leased.wait_for_more():
                 return True
             if not pipeline.is_current():
                 pipeline = _connect(leased)
-    except throttling.Halted:
+    except throttling.TransferInterrupted:
         pass
     except cluster_transport.PeerError as error:
-        with contextlib.suppress(link_breakers.NotTried):
+        with contextlib.suppress(link_breakers.RequestNotSent):
             leased.save()
         _back_off(leased.lane, error)
     return False
@@ -424,20 +431,20 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
         return
     lane = leased.lane
     is_pushed = route.head_start_seconds > 0
-    is_short = event_log.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
+    is_short = event_log.last_position(lane.shard) - lane.cursor <= RESEND_EVENTS_MAX
     if is_short and not is_pushed and sender.client.address in cluster_transport.protocol_versions:
         return
     actor = identity.load().actor | lane.shard
     frontier = event_transport.read_frontiers(sender.client).get(actor, 0)
-    confirmed = event_log.position_confirmed(lane.shard, lane.cursor, actor, frontier)
+    confirmed = event_log.confirmed_position(lane.shard, lane.cursor, actor, frontier)
     if confirmed > lane.cursor:
         leased.advance(confirmed, confirmed - lane.cursor)
 
 
 def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
     """Back off until the link may be tried again, or as long as a busy peer asks for."""
-    link = link_breakers.of_lane(lane)
-    asked_seconds = deliveries.note_failure(link, error)
+    link = link_breakers.lane_key(lane)
+    asked_seconds = deliveries.record_failure(link, error)
     if asked_seconds is not None:
         wait_seconds, attempts, message = asked_seconds, lane.attempts, lane.last_error
     else:
@@ -461,7 +468,7 @@ def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
     )
 
 
-def finish_members(progress: LeaveProgress) -> None:
+def flush_member_lanes(progress: LeaveProgress) -> None:
     """Deliver all changes that only this node has to the members, before it leaves.
 
     Raises:
@@ -487,5 +494,5 @@ def finish_members(progress: LeaveProgress) -> None:
             )
         for lane in waiting:
             drain(lane.pk, seconds_max=FINISH_TURN_SECONDS)
-            large_transfers.carry_all(lane.pk, seconds_max=FINISH_TURN_SECONDS)
+            large_transfers.send_all_streams(lane.pk, seconds_max=FINISH_TURN_SECONDS)
         clock.sleep(FINISH_PAUSE_SECONDS)

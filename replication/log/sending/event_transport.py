@@ -24,7 +24,7 @@ from cluster.rpc.membership_endpoints import PING
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import entries
-from replication.log.bodies import BLOB_PATH, is_inline, open_one
+from replication.log.bodies import BLOB_PATH, is_inline, read_body_range
 from replication.log.core import frames
 from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.core.circuit_breaker import Outcome
@@ -42,7 +42,7 @@ from replication.log.member_endpoints import (
     FrontierQuery,
     OfferedBodies,
 )
-from replication.log.senders import Parcel, Send
+from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from rs3gw.common import identity
 from rs3gw.storage import rows, selectors
@@ -56,7 +56,7 @@ MEMBERS_HEADER = "X-Rs3gw-Members"
 
 
 @dataclass(frozen=True, slots=True)
-class Coding:
+class StreamEncoding:
     """How a stream to another region is compressed and encrypted.
 
     Attributes:
@@ -78,7 +78,7 @@ class Coding:
         )
 
 
-def coding_for(rules: Iterable[Rule | None], secret: str) -> Coding | None:
+def encoding_for(rules: Iterable[Rule | None], secret: str) -> StreamEncoding | None:
     """Return how to send what these rules select; None for neither compression nor encryption.
 
     A batch of several rules is encrypted if one of them asks for it.
@@ -87,10 +87,10 @@ def coding_for(rules: Iterable[Rule | None], secret: str) -> Coding | None:
     for rule in filter(None, rules):
         level = max(level, rule.compression_level if rule.compression else 0)
         is_encrypted |= rule.encryption
-    return Coding(level, secret if is_encrypted else "") if level or is_encrypted else None
+    return StreamEncoding(level, secret if is_encrypted else "") if level or is_encrypted else None
 
 
-def about_body(sha256: str, start: int) -> str:
+def body_stream_label(sha256: str, start: int) -> str:
     """Return the `about` of a body's stream, which names the body and its first byte."""
     return f"blob {sha256} {start}"
 
@@ -106,18 +106,18 @@ class Destination:
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
+class SentBytes:
     """Bytes that crossed the link, and their size before compression and encryption."""
 
     wire_bytes: int = 0
     plain_bytes: int = 0
 
-    def plus(self, other: "Sent") -> "Sent":
-        return Sent(self.wire_bytes + other.wire_bytes, self.plain_bytes + other.plain_bytes)
+    def plus(self, other: "SentBytes") -> "SentBytes":
+        return SentBytes(self.wire_bytes + other.wire_bytes, self.plain_bytes + other.plain_bytes)
 
 
 @dataclass(frozen=True, slots=True)
-class Packed:
+class PackedBatch:
     """A coded batch; `plain_bytes` is its size before that. Large bodies are sent before it."""
 
     data: bytes
@@ -127,7 +127,7 @@ class Packed:
 
 
 @dataclass(frozen=True, slots=True)
-class BatchAnswer:
+class BatchResponse:
     """The results of a batch, and the receiver's `Electorate` header; "" from another region."""
 
     results: list[ItemResult]
@@ -144,26 +144,28 @@ class PeerSender:
     def ping(self) -> None:
         """Check that the node answers and speaks a version of the protocol that this one does."""
         call(self.client, PING, None)
-        version_with(self.client)
+        negotiated_version(self.client)
 
     def canary(self, data: bytes) -> None:
         """Have the node store these bytes and compare the hash of what it reads back."""
         if call(self.client, CANARY, data) != hashlib.sha256(data).hexdigest():
             raise cluster_transport.PeerUnreachable("What was read back is not what was written.")
 
-    def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
+    def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Send the large bodies that the node wants, then the events in one batch."""
         return self.prepare(parcels)()
 
-    def prepare(self, parcels: Sequence[Parcel]) -> Send:
+    def prepare(self, parcels: Sequence[OutgoingEvent]) -> Send:
         """Encode a batch, and return the function that sends it."""
         events = [parcel.entry.event for parcel in parcels]
         if not events:
             return lambda: (0, [])
-        batch = pack_batch(self.client, events, records=self.records_of(events))
-        return partial(exchange, self.client, batch)
+        batch = pack_batch(self.client, events, records=self.cached_bucket_records(events))
+        return partial(send_bodies_and_batch, self.client, batch)
 
-    def records_of(self, events: Iterable[ReplicationEvent]) -> dict[str, Mapping[str, object]]:
+    def cached_bucket_records(
+        self, events: Iterable[ReplicationEvent]
+    ) -> dict[str, Mapping[str, object]]:
         """Return `bucket_records` for these events; each is read once for a connection."""
         incarnations = {event.bucket_incarnation for event in events}
         if unknown := incarnations - self._records.keys() - {""}:
@@ -171,20 +173,20 @@ class PeerSender:
         return {one: self._records[one] for one in incarnations if one in self._records}
 
 
-def exchange(
-    client: cluster_transport.PeerClient, batch: Packed, coding: Coding | None = None
+def send_bodies_and_batch(
+    client: cluster_transport.PeerClient, batch: PackedBatch, coding: StreamEncoding | None = None
 ) -> tuple[int, list[ItemResult]]:
     """Send the large bodies that the peer wants, then the batch; return bytes sent and results.
 
     Raises:
         PeerError: The peer did not take the batch; the fate of its events is unknown.
     """
-    sent = Sent(len(batch.data), batch.plain_bytes)
+    sent = SentBytes(len(batch.data), batch.plain_bytes)
     if batch.large_bodies:
         sent = sent.plus(send_bodies(client, batch.large_bodies, coding=coding))
     answer = send_batch(client, batch)
     if sent.plain_bytes > sent.wire_bytes:
-        throttling.saved(sent.plain_bytes - sent.wire_bytes)
+        throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
 
 
@@ -223,7 +225,7 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
     raise failure or cluster_transport.PeerUnreachable("The destination has no address.")
 
 
-def version_with(client: cluster_transport.PeerClient) -> int:
+def negotiated_version(client: cluster_transport.PeerClient) -> int:
     """Return the newest protocol version that this node and a peer have in common.
 
     The peer names its versions in each answer; before the first one, the oldest version is used.
@@ -249,11 +251,11 @@ def pack_batch(
     client: cluster_transport.PeerClient,
     events: Sequence[ReplicationEvent],
     *,
-    coding: Coding | None = None,
+    coding: StreamEncoding | None = None,
     inline: Mapping[str, bytes] | None = None,
     settled: Mapping[int, int] | None = None,
     records: Mapping[str, Mapping[str, object]] | None = None,
-) -> Packed:
+) -> PackedBatch:
     """Encode events for one request.
 
     Args:
@@ -285,13 +287,15 @@ def pack_batch(
         through=settled or {},
         bucket_records=records,
     )
-    plain = encode_batch(batch, version=version_with(client))
+    plain = encode_batch(batch, version=negotiated_version(client))
     if coding is None:
-        return Packed(plain, BATCH_CONTENT_TYPE, len(plain), large)
-    return Packed(b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large)
+        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large)
+    return PackedBatch(
+        b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large
+    )
 
 
-def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnswer:
+def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> BatchResponse:
     """Send events in one request.
 
     Raises:
@@ -299,9 +303,9 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
     """
     endpoint = CODED_EVENTS if batch.content_type == CONTENT_TYPE else EVENTS
     results, headers = call_with_headers(
-        client, endpoint, batch.data, on_sent=throttling.meanwhile()
+        client, endpoint, batch.data, on_sent=throttling.idle_callback()
     )
-    return BatchAnswer(results, headers.get(MEMBERS_HEADER, ""))
+    return BatchResponse(results, headers.get(MEMBERS_HEADER, ""))
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
@@ -332,8 +336,8 @@ def send_bodies(
     bodies: Sequence[tuple[str, int]],
     *,
     must_take: Collection[str] = (),
-    coding: Coding | None = None,
-) -> Sent:
+    coding: StreamEncoding | None = None,
+) -> SentBytes:
     """Send the bodies that the peer wants; small ones are sent inside their batch.
 
     A body that this node no longer has is left out: the peer will answer that it needs it.
@@ -346,7 +350,7 @@ def send_bodies(
         PeerError: The peer does not answer, or refuses a body.
     """
     large = [(sha256, size) for sha256, size in dict(bodies).items() if not is_inline(size)]
-    sent = Sent()
+    sent = SentBytes()
     for first in range(0, len(large), WANTED_MAX):
         asked = large[first : first + WANTED_MAX]
         answer = call(client, WANTED_BODIES, OfferedBodies(bodies=asked, take=sorted(must_take)))
@@ -364,29 +368,29 @@ def _send_body(
     sha256: str,
     size_bytes: int,
     begun_bytes: int,
-    coding: Coding | None,
-) -> Sent:
+    coding: StreamEncoding | None,
+) -> SentBytes:
     """Send a body, or the rest of one whose transfer was interrupted."""
     path, start = BLOB_PATH + sha256, 0
     if size_bytes > MEDIUM_BYTES_MAX and throttling.is_resumable():
         start = min(begun_bytes, size_bytes)
         path += f"?from={start}"
     left_bytes = size_bytes - start
-    plain: Iterable[bytes] = open_one(sha256, size_bytes, start, left_bytes)
+    plain: Iterable[bytes] = read_body_range(sha256, size_bytes, start, left_bytes)
     if coding is None:
         client.send_stream("PUT", path, throttling.paced(plain), left_bytes)
-        return Sent(left_bytes, left_bytes)
+        return SentBytes(left_bytes, left_bytes)
     wire_bytes = 0
 
     def coded() -> Iterator[bytes]:
         nonlocal wire_bytes
-        for chunk in coding.encode(plain, about_body(sha256, start)):
+        for chunk in coding.encode(plain, body_stream_label(sha256, start)):
             wire_bytes += len(chunk)
             yield chunk
 
     # Bandwidth limits count the bytes on the link.
     client.send_stream("PUT", path, throttling.paced(coded()), None, content_type=CONTENT_TYPE)
-    return Sent(wire_bytes, left_bytes)
+    return SentBytes(wire_bytes, left_bytes)
 
 
 def read_frontiers(client: Peer, *, is_highest: bool = False) -> dict[int, int]:

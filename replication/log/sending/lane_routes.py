@@ -5,7 +5,7 @@ from cluster import transport as cluster_transport
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log.event_log import LogEntry
-from replication.log.senders import Parcel, Route
+from replication.log.senders import OutgoingEvent, Route
 from replication.log.sending.event_transport import PeerSender
 from replication.log.status import member_progress
 from replication.models import DestinationKind, Lane
@@ -26,9 +26,11 @@ def route_of(lane: Lane) -> Route | None:
     if node is None or member_progress.is_rejoining():
         return None
 
-    def select(entry: LogEntry) -> Parcel | None:
+    def select(entry: LogEntry) -> OutgoingEvent | None:
         event = entry.event
-        return None if event.origin_node == node_id or node_id in event.via else Parcel(entry)
+        return (
+            None if event.origin_node == node_id or node_id in event.via else OutgoingEvent(entry)
+        )
 
     is_async = default_write_mode() == ReplicationMode.ASYNCHRONOUS
     return Route(

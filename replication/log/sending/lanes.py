@@ -35,7 +35,7 @@ QUERY_SECONDS_MAX = 60
 # Tokens of this process's leases begin with `_PROCESS`; `_in_use` has those that still count.
 _PROCESS = uuid4().hex[:8]
 _in_use: set[str] = set()
-_GROWN = (
+_LANES_WITH_NEW_EVENTS = (
     "SELECT l.id, l.shard, l.next_attempt_at, l.lease_until FROM replication_lane l "
     "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
     "WHERE l.state = 'running' AND (l.destination_kind <> 'member' OR (%s AND NOT EXISTS "
@@ -76,7 +76,7 @@ def ensure_lanes() -> None:
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
     existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
-    shared = region_hooks.with_shared_settings()
+    shared = region_hooks.regions_sharing_settings()
     names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
     wanted += [(DestinationKind.REGION.value, name) for name in names]
     for kind, name in wanted:
@@ -119,8 +119,8 @@ def restart_region_lanes(region_name: str, bucket: str = "") -> None:
 def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:
     """Return the lanes of these shards that have new events and no worker, with one statement."""
     now = clock.utcnow()
-    backoff_end, lease_end = _longest_ends(now)
-    grown = database.fetch_all(_GROWN, (for_members, identity.load().node_id))
+    backoff_end, lease_end = _max_backoff_and_lease_end(now)
+    grown = database.fetch_all(_LANES_WITH_NEW_EVENTS, (for_members, identity.load().node_id))
     return [
         lane_id
         for lane_id, shard, backoff_until, leased_until in grown
@@ -147,7 +147,7 @@ def due_lane_ids() -> list[int]:
         return due
     now = clock.utcnow()
     retrying = Lane.objects.filter(
-        _is_free(now),
+        _available_filter(now),
         state=LaneState.RUNNING,
         deliveries__state=DeliveryState.RETRY,
         deliveries__stream="",
@@ -158,18 +158,18 @@ def due_lane_ids() -> list[int]:
     return sorted({*due, *retrying.values_list("pk", flat=True).distinct()})
 
 
-def _is_free(now: datetime) -> Q:
+def _available_filter(now: datetime) -> Q:
     """Return the condition that a lane is neither leased nor backing off.
 
     A time that is too far in the future was saved while the clock was wrong, and counts as over.
     """
-    backoff_end, lease_end = _longest_ends(now)
+    backoff_end, lease_end = _max_backoff_and_lease_end(now)
     backs_off = Q(next_attempt_at__gt=now, next_attempt_at__lte=backoff_end)
     is_leased = Q(lease_until__gt=now, lease_until__lte=lease_end)
     return ~backs_off & ~is_leased
 
 
-def _longest_ends(now: datetime) -> tuple[datetime, datetime]:
+def _max_backoff_and_lease_end(now: datetime) -> tuple[datetime, datetime]:
     """Return until when a lane can back off, and until when it can be leased, at most."""
     longest = max(LANE_BACK_OFF_CAP_SECONDS, settings.RS3GW_BREAKER_OPEN_MAX_SECONDS)
     return (
@@ -182,7 +182,7 @@ def take_lease(lane_id: int, now: datetime) -> Lane | None:
     """Lease a lane and return it; None if another worker has it or it must not be sent now."""
     token = _PROCESS + uuid4().hex[len(_PROCESS) :]
     _in_use.add(token)
-    taken = Lane.objects.filter(_is_free(now), pk=lane_id, state=LaneState.RUNNING).update(
+    taken = Lane.objects.filter(_available_filter(now), pk=lane_id, state=LaneState.RUNNING).update(
         lease_token=token, lease_until=now + timedelta(seconds=LEASE_SECONDS)
     )
     if not taken:
@@ -244,7 +244,7 @@ def confirm_frontiers(node_id: str, frontiers: Mapping[int, int]) -> None:
         frontier = frontiers.get(shard.actor, 0) if shard else 0
         if shard is None or lane.cursor >= shard.position or not frontier:
             continue
-        confirmed = event_log.position_confirmed(lane.shard, lane.cursor, shard.actor, frontier)
+        confirmed = event_log.confirmed_position(lane.shard, lane.cursor, shard.actor, frontier)
         if confirmed > lane.cursor:
             Lane.objects.filter(pk=lane.pk, cursor=lane.cursor).update(
                 cursor=confirmed,

@@ -21,7 +21,7 @@ from replication.log import body_holders, entries, event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.circuit_breaker import BreakerState
-from replication.log.senders import Parcel, Retries, Route, Sender
+from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import deliveries, link_breakers, throttling
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
@@ -51,15 +51,15 @@ _WAITING = (
 _first_stream = prepared(_WAITING.exclude(stream="")[:1])
 
 
-def split(
-    lane: Lane, parcels: Iterable[Parcel], small_bytes_max: int
-) -> tuple[list[Parcel], list[tuple[Parcel, str]]]:
+def split_lane_and_streams(
+    lane: Lane, parcels: Iterable[OutgoingEvent], small_bytes_max: int
+) -> tuple[list[OutgoingEvent], list[tuple[OutgoingEvent, str]]]:
     """Return the events that are sent with their lane, and the others with their streams.
 
     `small_bytes_max` is the size of the largest body that is sent with the lane.
     """
-    for_lane: list[Parcel] = []
-    for_streams: list[tuple[Parcel, str]] = []
+    for_lane: list[OutgoingEvent] = []
+    for_streams: list[tuple[OutgoingEvent, str]] = []
     must_wait: dict[str, bool] = {}
     always_small_bytes = min(small_bytes_max, throttling.BATCH_BYTES_MIN)
     for parcel in parcels:
@@ -77,7 +77,7 @@ def split(
     return for_lane, for_streams
 
 
-def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
+def _stream_of_bodies(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> str:
     # An object that no longer matches its rule is removed there, so no body is sent.
     wanted = [] if parcel.is_leaving else entries.event_bodies(parcel.event)
     if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
@@ -86,7 +86,7 @@ def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
         wanted = [body for body in wanted if lane.destination in body_holders.holder_ids(body[0])]
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:
-        small_bytes_max = throttling.with_lane_bytes(lane, parcel.rule, small_bytes_max)
+        small_bytes_max = throttling.lane_body_bytes_max(lane, parcel.rule, small_bytes_max)
     return bandwidth_shares.stream_of(
         sizes,
         parcel.rule.name if parcel.rule else "",
@@ -100,7 +100,7 @@ def _is_out_of_bandwidth(rule: Rule) -> bool:
     return meter.debt_seconds(throttling.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
 
 
-def leave_to_streams(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
+def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -> None:
     """Leave events to their streams, and ask the worker to send those."""
     now = clock.utcnow()
     rows = [
@@ -144,7 +144,7 @@ def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
             return
 
 
-def due() -> list[tuple[int, str]]:
+def due_streams() -> list[tuple[int, str]]:
     """Return each lane and stream that has something to send and that no thread is sending.
 
     The rows are read one by one through an index, because there may be very many.
@@ -160,7 +160,7 @@ def due() -> list[tuple[int, str]]:
     return [key for key in waiting if key not in _sending]
 
 
-def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
+def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
     """Send a stream in order; return whether something is left when the turn ends."""
     key = (lane_id, stream)
     with _lock:
@@ -172,23 +172,23 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
         route = None if lane is None else route_of(lane)
         rule_name = bandwidth_shares.rule_of(stream)
-        if lane is None or route is None or throttling.is_stopped(lane_id, rule_name):
+        if lane is None or route is None or throttling.is_paused(lane_id, rule_name):
             return False
         return _StreamTurn(lane, route, stream, deadline).run()
     finally:
         _sending.discard(key)
 
 
-def carry_all(lane_id: int, *, seconds_max: float) -> None:
-    for due_lane_id, stream in due():
+def send_all_streams(lane_id: int, *, seconds_max: float) -> None:
+    for due_lane_id, stream in due_streams():
         if due_lane_id == lane_id:
-            carry(lane_id, stream, seconds_max=seconds_max)
+            send_stream(lane_id, stream, seconds_max=seconds_max)
 
 
 class _StreamTurn:
     def __init__(self, lane: Lane, route: Route, stream: str, deadline: float) -> None:
         self._lane = lane
-        self._link = link_breakers.of_lane(lane)
+        self._link = link_breakers.lane_key(lane)
         self._route = route
         self._stream = stream
         self._deadline = deadline
@@ -205,21 +205,21 @@ class _StreamTurn:
                 sender is not None and link_breakers.get(self._link).state is BreakerState.HALF_OPEN
             )
             while sender is not None and not self._must_end():
-                self._portion = self._next_portion()
+                self._portion = self._next_stream_batch()
                 if not self._portion:
                     if is_probe:
                         # Nobody else may send until the answer to the probe is recorded.
-                        deliveries.note_success(self._link)
+                        deliveries.record_success(self._link)
                     return False
                 self._send(sender)
-        except throttling.Halted:
+        except throttling.TransferInterrupted:
             return not stopping.is_stopping()
         except cluster_transport.PeerError as error:
             self._back_off(error)
             return False
         return sender is not None
 
-    def _next_portion(self) -> Retries:
+    def _next_stream_batch(self) -> Retries:
         """Return the next events of the stream that the destination still gets."""
         is_large = self._stream.startswith(bandwidth_shares.LARGE)
         events_max = 1 if is_large else min(PORTION_EVENTS_MAX, self._route.events_max)
@@ -253,7 +253,7 @@ class _StreamTurn:
         )
         return same[:count]
 
-    def _is_still_needed(self, parcel: Parcel) -> bool:
+    def _is_still_needed(self, parcel: OutgoingEvent) -> bool:
         """Return False for an object that was replaced or deleted before its turn came.
 
         Its body may be gone, and the destination may have forgotten the delete already. A member
@@ -270,20 +270,20 @@ class _StreamTurn:
         flow = throttling.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
         started = clock.monotonic()
         request_ids.begin_batch()
-        flow.pay()
+        flow.wait_for_budget()
         _, results = flow.send(lambda: sender.send(parcels))
-        acked, _ = deliveries.record(lane, parcels, results, self._portion, started)
+        acked, _ = deliveries.record_results(lane, parcels, results, self._portion, started)
         _delete_rows({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
         Lane.objects.filter(pk=lane.pk).update(
             events_delivered=F("events_delivered") + len(acked),
             last_success_at=clock.utcnow(),
-            **lane_counters.unsaved(lane),
+            **lane_counters.take_row_updates(lane),
         )
-        deliveries.note_success(self._link)
+        deliveries.record_success(self._link)
 
     def _back_off(self, error: cluster_transport.PeerError) -> None:
         """Try the failed events again later; the destination keeps what it has of a body."""
-        asked_seconds = deliveries.note_failure(self._link, error)
+        asked_seconds = deliveries.record_failure(self._link, error)
         wait_seconds = asked_seconds or batch_results.lane_back_off(1, random.Random())
         now = clock.utcnow()
         rows = Delivery.objects.filter(pk__in=[row.pk for row, _ in self._portion])

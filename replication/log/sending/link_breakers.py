@@ -58,58 +58,58 @@ def key_of(row: PeerLink) -> LinkKey:
 
 def breaker_of(row: PeerLink) -> Breaker:
     """Return the breaker of a row; a probe that a wrong clock has set too far ahead is due."""
-    probe_at = _seconds(row.probe_at)
+    probe_at = _to_timestamp(row.probe_at)
     longest = settings.RS3GW_BREAKER_OPEN_MAX_SECONDS + BreakerLimits().probe_seconds
     if probe_at > clock.now() + longest:
         probe_at = 0.0
     return Breaker(
         state=BreakerState(row.state),
-        since=_seconds(row.since),
+        since=_to_timestamp(row.since),
         openings=row.openings,
         probe_at=probe_at,
-        probed_at=min(_seconds(row.probed_at), clock.now()),
+        probed_at=min(_to_timestamp(row.probed_at), clock.now()),
         cause=Outcome(row.cause) if row.cause else Outcome.OK,
         reason=row.reason,
         force=BreakerState(row.force) if row.force else None,
-        force_until=_seconds(row.force_until),
+        force_until=_to_timestamp(row.force_until),
     )
 
 
 def _columns_of(breaker: Breaker) -> dict[str, object]:
     return {
         "state": breaker.state.value,
-        "since": _moment(breaker.since),
+        "since": _to_datetime(breaker.since),
         "openings": breaker.openings,
-        "probe_at": _moment(breaker.probe_at),
-        "probed_at": _moment(breaker.probed_at),
+        "probe_at": _to_datetime(breaker.probe_at),
+        "probed_at": _to_datetime(breaker.probed_at),
         "cause": "" if breaker.cause is Outcome.OK else breaker.cause.value,
         "reason": breaker.reason,
         "force": breaker.force.value if breaker.force else "",
-        "force_until": _moment(breaker.force_until),
+        "force_until": _to_datetime(breaker.force_until),
     }
 
 
-def _seconds(moment: datetime | None) -> float:
+def _to_timestamp(moment: datetime | None) -> float:
     return moment.timestamp() if moment else 0.0
 
 
-def _moment(seconds: float) -> datetime | None:
+def _to_datetime(seconds: float) -> datetime | None:
     return clock.from_ms(int(seconds * 1000)) if seconds else None
 
 
-class NotTried(cluster_transport.PeerUnreachable):
+class RequestNotSent(cluster_transport.PeerUnreachable):
     """No request was sent, so this says nothing about the destination."""
 
 
-def of_lane(lane: Lane) -> LinkKey:
+def lane_key(lane: Lane) -> LinkKey:
     return LinkKey(str(lane.destination_kind), lane.destination, LinkTraffic.DATA.value)
 
 
-def of_member(node_id: str, traffic: LinkTraffic = LinkTraffic.CONTROL) -> LinkKey:
+def member_key(node_id: str, traffic: LinkTraffic = LinkTraffic.CONTROL) -> LinkKey:
     return LinkKey(DestinationKind.MEMBER.value, node_id, traffic.value)
 
 
-def of_region(name: str) -> LinkKey:
+def region_key(name: str) -> LinkKey:
     return LinkKey(DestinationKind.REGION.value, name, LinkTraffic.DATA.value)
 
 
@@ -177,12 +177,12 @@ class _Breakers:
 
 _breakers = _Breakers()
 _probing: set[LinkKey] = set()
-forget = process_state.on_reset(_breakers.forget)
+clear_cache = process_state.on_reset(_breakers.forget)
 get = _breakers.get
 
 
 def permission(key: LinkKey) -> Permission:
-    """Return what may be sent; with PROBE only the caller may probe, and must `record` it."""
+    """Return what may be sent; on PROBE only the caller probes, and must `record_outcome`."""
     now = clock.now()
     allowed = get(key).permission(now)
     if allowed is not Permission.PROBE:
@@ -198,14 +198,14 @@ def _claim_probe(key: LinkKey, now: float) -> bool:
         claimed = breaker.permission(now) is Permission.PROBE
         return core.begin_probe(breaker, now=now, limits=limits()) if claimed else breaker
 
-    return _change(key, claim) and claimed
+    return _update_breaker(key, claim) and claimed
 
 
 def next_try_at(key: LinkKey) -> datetime:
     return clock.from_ms(int(get(key).next_try_at(clock.now()) * 1000))
 
 
-def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
+def record_outcome(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
     """Note the result of a request; return whether the destination has come back.
 
     `outcome` is None if no request was sent.
@@ -214,16 +214,16 @@ def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
         return False
 
     def change(breaker: Breaker) -> Breaker:
-        return core.record(
+        return core.record_outcome(
             breaker, outcome, now=clock.now(), rng=random.Random(), limits=limits(), reason=reason
         )
 
     before = get(key)
     after = change(before)
-    if core.is_same_row(before, after):
+    if core.has_same_stored_fields(before, after):
         _breakers.put(key, after)
         return False
-    if not _change(key, change):
+    if not _update_breaker(key, change):
         return False
     is_closed = get(key).state is BreakerState.CLOSED
     logger.log(
@@ -239,7 +239,7 @@ def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
 
 def outcome_of(error: Exception) -> Outcome | None:
     """Return what an error says about the destination; None if it says nothing."""
-    if isinstance(error, NotTried):
+    if isinstance(error, RequestNotSent):
         return None
     if isinstance(error, DestinationRefused):
         return error.outcome
@@ -250,9 +250,9 @@ def outcome_of(error: Exception) -> Outcome | None:
     return Outcome.FAILED
 
 
-def is_avoided(node_id: str) -> bool:
+def is_breaker_open(node_id: str) -> bool:
     """Return whether writers must not wait for a member; start a probe if one is due."""
-    key = of_member(node_id)
+    key = member_key(node_id)
     allowed = get(key).permission(clock.now())
     if allowed is Permission.PROBE:
         start_probe(key)
@@ -267,21 +267,21 @@ def is_skipped(node_id: str) -> bool:
     is_failing = recent_failures.is_failing(
         node_id, within_seconds=SKIP_SECONDS, timeout_seconds=EVENTS.timeout_seconds
     )
-    return is_failing or is_avoided(node_id)
+    return is_failing or is_breaker_open(node_id)
 
 
-def not_skipped(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+def usable_members(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
     return [node for node in nodes if not is_skipped(node.node_id)]
 
 
-def member_failed(node_id: str) -> None:
+def on_member_failed(node_id: str) -> None:
     """Open the links to a member that the failure detector reports as failed."""
     reason = f"{node_id} has failed: its heartbeats have stopped."
 
     def change(breaker: Breaker) -> Breaker:
         if breaker.state is not BreakerState.CLOSED:
             return breaker
-        return core.opened(
+        return core.trip(
             breaker,
             Outcome.UNREACHABLE,
             now=clock.now(),
@@ -291,15 +291,15 @@ def member_failed(node_id: str) -> None:
         )
 
     for traffic in LinkTraffic:
-        _change(of_member(node_id, traffic), change)
+        _update_breaker(member_key(node_id, traffic), change)
 
 
 def on_member_message(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
-    _probe_member_early(node_id, core.after_message)
+    _probe_member_early(node_id, core.after_inbound_message)
 
 
-def member_returned(node_id: str) -> None:
+def on_member_recovered(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
     recent_failures.record_answer(node_id)
     _probe_member_early(node_id, core.with_early_probe)
@@ -307,14 +307,14 @@ def member_returned(node_id: str) -> None:
 
 def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> None:
     for traffic in LinkTraffic:
-        key = of_member(node_id, traffic)
+        key = member_key(node_id, traffic)
         if _probe_early(key, reschedule) and traffic is LinkTraffic.CONTROL:
             start_probe(key)
 
 
 def on_region_message(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
-    _probe_early(of_region(name), core.after_message)
+    _probe_early(region_key(name), core.after_inbound_message)
 
 
 def probe_soon(key: LinkKey) -> None:
@@ -331,17 +331,17 @@ def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
         return reschedule(breaker, now=clock.now(), limits=limits())
 
     # Lanes are also woken for a probe that is due anyway.
-    is_same = core.is_same_row(before, change(before))
+    is_same = core.has_same_stored_fields(before, change(before))
     if is_same and before.permission(clock.now()) is not Permission.PROBE:
         return False
-    _change(key, change)
+    _update_breaker(key, change)
     lanes.wake_lanes(key.destination, kind=key.kind)
     return True
 
 
 def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str) -> None:
     """Force a link open or closed until a time; None ends that."""
-    _change(key, lambda breaker: core.forced(breaker, state, until=until), force_by=author)
+    _update_breaker(key, lambda breaker: core.forced(breaker, state, until=until), force_by=author)
     lanes.wake_lanes(key.destination, kind=key.kind)
 
 
@@ -349,9 +349,9 @@ def ensure_rows() -> None:
     """Create the rows of links that have lanes, and delete those of links that have none."""
     wanted = set()
     for lane in lanes.all_lanes():
-        wanted.add(of_lane(lane))
+        wanted.add(lane_key(lane))
         if lane.destination_kind == DestinationKind.MEMBER:
-            wanted.add(of_member(lane.destination))
+            wanted.add(member_key(lane.destination))
     rows = {key_of(row): row for row in _all_links()}
     for key in wanted - set(rows):
         PeerLink.objects.get_or_create(**asdict(key))
@@ -372,7 +372,7 @@ def start_probe(key: LinkKey) -> None:
 def _probe(key: LinkKey) -> None:
     try:
         if permission(key) is Permission.PROBE:
-            record(key, *_ping(key.destination))
+            record_outcome(key, *_ping(key.destination))
     except Exception:
         logger.exception("a probe of %s failed", key.destination)
     finally:
@@ -391,13 +391,13 @@ def _ping(node_id: str) -> tuple[Outcome | None, str]:
     return Outcome.OK, ""
 
 
-def _change(key: LinkKey, change: Change, **fields: object) -> bool:
+def _update_breaker(key: LinkKey, change: Change, **fields: object) -> bool:
     """Change a breaker in its row; return False if the change makes no difference."""
     for _ in range(CHANGE_ATTEMPTS):
         row, _ = PeerLink.objects.get_or_create(**asdict(key))
         before = _breakers.with_counts(key, breaker_of(row))
         after = change(before)
-        if core.is_same_row(before, after):
+        if core.has_same_stored_fields(before, after):
             _breakers.put(key, after)
             return False
         changed = PeerLink.objects.filter(pk=row.pk, revision=row.revision)

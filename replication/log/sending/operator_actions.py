@@ -10,7 +10,7 @@ from replication.log import region_hooks
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import failures, member_progress
 from replication.log.status.failures import WAITING
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState, PeerLink
@@ -33,19 +33,19 @@ def pause_lane(lane: Lane, author: str = "") -> None:
 def resume_lane(lane: Lane) -> None:
     """Start a paused lane where it stopped. If its region needs a new copy, start that too."""
     if lane.state == LaneState.RESYNC and lane.destination_kind == DestinationKind.REGION:
-        region_hooks.copy_again(lane.destination)
+        region_hooks.start_resync(lane.destination)
     Lane.objects.filter(pk=lane.pk).update(
         state=LaneState.RUNNING, next_attempt_at=None, attempts=0
     )
     lane.state = LaneState.RUNNING
-    doorbell.ring(lane.shard)
+    notifier.notify(lane.shard)
 
 
 def retry_lane(lane: Lane) -> None:
     """Try a lane and its link now."""
-    link_breakers.probe_soon(link_breakers.of_lane(lane))
+    link_breakers.probe_soon(link_breakers.lane_key(lane))
     Lane.objects.filter(pk=lane.pk).update(next_attempt_at=None, attempts=0)
-    doorbell.ring(lane.shard)
+    notifier.notify(lane.shard)
 
 
 def retry_parked(deliveries: Iterable[Delivery]) -> int:
@@ -57,7 +57,7 @@ def retry_parked(deliveries: Iterable[Delivery]) -> int:
         shards = set(parked.values_list("lane__shard", flat=True))
         count = parked.update(state=DeliveryState.RETRY, next_attempt_at=now, attempts=0)
     for shard in shards:
-        doorbell.ring(shard)
+        notifier.notify(shard)
     return count
 
 
@@ -69,7 +69,7 @@ def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
         for delivery in parked.select_related("lane", "event"):
             # The member waits for every change of this node, so it must be told about the gap.
             if delivery.lane.destination_kind == DestinationKind.MEMBER:
-                member_progress.skip(
+                member_progress.record_skipped_events(
                     delivery.event.actor, [delivery.event.seq], delivery.lane.destination
                 )
         return parked.update(state=DeliveryState.SKIPPED, reason=reason, settled_at=clock.utcnow())
@@ -86,7 +86,7 @@ def force_link(link: PeerLink, *, is_open: bool, seconds: float, author: str) ->
     _reload_and_wake(link)
 
 
-def free_link(link: PeerLink) -> None:
+def clear_forced_state(link: PeerLink) -> None:
     link_breakers.force(link_breakers.key_of(link), None, until=0.0, author="")
     _reload_and_wake(link)
 
@@ -100,7 +100,7 @@ def _reload_and_wake(link: PeerLink) -> None:
     link.refresh_from_db()
     shards = Lane.objects.filter(destination_kind=link.kind, destination=link.destination)
     for shard in set(shards.values_list("shard", flat=True)):
-        doorbell.ring(shard)
+        notifier.notify(shard)
 
 
 def retry_all(parked: QuerySet[Delivery]) -> int:
@@ -150,20 +150,20 @@ def skip_failures(
     Raises:
         ControlError: No reason was given.
     """
-    signed = _signed_reason(reason, author)
+    signed = _reason_with_author(reason, author)
     parked = failures.deliveries(
         cause=cause, kind=kind, destination=destination, state=DeliveryState.PARKED, bucket=bucket
     )
     return skip_all(parked, reason=signed)
 
 
-def skip_one(delivery: int, *, reason: str, author: str) -> int:
+def skip_delivery(delivery: int, *, reason: str, author: str) -> int:
     """Skip one parked event as `skip_failures` does; return 0 or 1."""
-    signed = _signed_reason(reason, author)
+    signed = _reason_with_author(reason, author)
     return skip_parked(Delivery.objects.filter(pk=delivery), reason=signed)
 
 
-def _signed_reason(reason: str, author: str) -> str:
+def _reason_with_author(reason: str, author: str) -> str:
     if not reason.strip():
         raise ControlError(
             "Enter why the destination does not need these changes; the reason is recorded."

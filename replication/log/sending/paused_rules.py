@@ -9,7 +9,7 @@ region, the position is given up, and a comparison finds what is missing.
 from django.conf import settings
 from django.db.models import Count, Min, Sum
 
-from replication.log.core.applied_by_all import Limits, exceeded
+from replication.log.core.applied_by_all import BacklogLimits, exceeded_limit
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
@@ -25,7 +25,7 @@ from rs3gw.common import clock
 _LEASE_LOST = {"lease_token": "", "lease_until": None}
 
 
-def follow(rule: BucketReplicationConfig) -> None:
+def apply_pause_state(rule: BucketReplicationConfig) -> None:
     """Save the lanes' positions if a rule was paused; go back to them if it was resumed.
 
     Runs in the transaction that changes the rule. `rule.region` must be loaded.
@@ -54,7 +54,7 @@ def _delivered_up_to(lane: Lane) -> int:
     return lane.cursor if first is None else min(lane.cursor, int(first) - 1)
 
 
-def floors() -> dict[int, int]:
+def retention_floors() -> dict[int, int]:
     """Return the position in each shard up to which no paused rule needs the log."""
     kept = RulePause.objects.filter(is_outgrown=False)
     by_shard = kept.values("lane__shard").annotate(least=Min("position"))
@@ -63,7 +63,7 @@ def floors() -> dict[int, int]:
 
 def enforce_limits() -> None:
     """Give up the positions of rules for which more waits than the log may keep."""
-    limits = Limits(
+    limits = BacklogLimits(
         events=settings.RS3GW_REGION_OUTBOX_MAX_EVENTS,
         size_bytes=settings.RS3GW_REGION_OUTBOX_MAX_BYTES,
         age_seconds=settings.RS3GW_REGION_OUTBOX_MAX_AGE_SECONDS,
@@ -77,7 +77,7 @@ def enforce_limits() -> None:
             changes=Count("pk"), size=Sum("body_size_bytes"), oldest=Min("created_at")
         )
         oldest = sums["oldest"] or clock.utcnow()
-        is_too_much = exceeded(
+        is_too_much = exceeded_limit(
             limits,
             events=sums["changes"],
             size_bytes=int(sums["size"] or 0),

@@ -9,22 +9,28 @@ from typing import Any, Protocol
 import redis
 from django.conf import settings
 
-from replication.log.core.bandwidth_shares import Account, Level, Levels, Tickets, Traffic
+from replication.log.core.bandwidth_shares import (
+    LimitState,
+    LimitStates,
+    Tickets,
+    Traffic,
+    TrafficAccount,
+)
 from rs3gw.common import clock, identity, shared_state, trust
 from rs3gw.common.environment.broker_url import PIPES
 
 KEEP_SECONDS = 3600
-ANSWER_SECONDS_MAX = 0.5
+SOCKET_TIMEOUT_SECONDS = 0.5
 CONFLICTS_MAX = 20
 SOCKET_SCHEME = "redis+socket://"
 ERRORS = (redis.RedisError, OSError, ValueError)
-Change = Callable[[Levels], tuple[Levels, Tickets]]
+Change = Callable[[LimitStates], tuple[LimitStates, Tickets]]
 
 
 class Store(Protocol):
     """Both methods raise one of `ERRORS` if the store cannot be used."""
 
-    def read(self, names: Sequence[str]) -> Levels: ...
+    def read(self, names: Sequence[str]) -> LimitStates: ...
 
     def change(self, names: Sequence[str], change: Change) -> Tickets:
         """Change the state of limits in one transaction."""
@@ -36,13 +42,15 @@ def store_for(broker_url: str) -> Store | None:
         return FileStore(settings.RS3GW_DATA_DIR / "run" / "limits.json")
     if broker_url.startswith(SOCKET_SCHEME):
         path = broker_url.removeprefix(SOCKET_SCHEME).partition("?")[0]
-        return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=ANSWER_SECONDS_MAX))
+        return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=SOCKET_TIMEOUT_SECONDS))
     if not broker_url.startswith("redis"):
         return None
     first = trust.redis_url(broker_url.partition(";redis")[0])
     return RedisStore(
         redis.Redis.from_url(
-            first, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
+            first,
+            socket_timeout=SOCKET_TIMEOUT_SECONDS,
+            socket_connect_timeout=SOCKET_TIMEOUT_SECONDS,
         )
     )
 
@@ -51,7 +59,7 @@ class RedisStore:
     def __init__(self, client: Any) -> None:
         self._client = client
 
-    def read(self, names: Sequence[str]) -> Levels:
+    def read(self, names: Sequence[str]) -> LimitStates:
         return self._read(self._client, names)
 
     def change(self, names: Sequence[str], change: Change) -> Tickets:
@@ -69,7 +77,7 @@ class RedisStore:
                 return tickets
         raise redis.RedisError("too many processes change the same limit at once")
 
-    def _read(self, client: Any, names: Sequence[str]) -> Levels:
+    def _read(self, client: Any, names: Sequence[str]) -> LimitStates:
         texts = client.mget([self._key(name) for name in names])
         return {name: _decode(text) for name, text in zip(names, texts, strict=True) if text}
 
@@ -84,7 +92,7 @@ class FileStore:
         path.parent.mkdir(mode=0o700, exist_ok=True)
         self._path = path
 
-    def read(self, names: Sequence[str]) -> Levels:
+    def read(self, names: Sequence[str]) -> LimitStates:
         with shared_state.locked(self._path):
             return self._read()
 
@@ -96,7 +104,7 @@ class FileStore:
             file.truncate()
             return tickets
 
-    def _read(self) -> Levels:
+    def _read(self) -> LimitStates:
         levels = {}
         # The file is empty at first, and may be cut off after a crash.
         with contextlib.suppress(ValueError):
@@ -107,15 +115,15 @@ class FileStore:
         return {n: kept for n, kept in levels.items() if 0 <= now - kept.updated_at < KEEP_SECONDS}
 
 
-def _encode(level: Level) -> str:
+def _encode(level: LimitState) -> str:
     accounts = {str(t): [account.paid, account.owed] for t, account in level.accounts.items()}
     return json.dumps([level.saved_bytes, level.updated_at, accounts])
 
 
-def _decode(text: str | bytes) -> Level:
+def _decode(text: str | bytes) -> LimitState:
     saved_bytes, updated_at, accounts = json.loads(text)
-    return Level(
+    return LimitState(
         saved_bytes=saved_bytes,
         updated_at=updated_at,
-        accounts={Traffic(name): Account(*numbers) for name, numbers in accounts.items()},
+        accounts={Traffic(name): TrafficAccount(*numbers) for name, numbers in accounts.items()},
     )

@@ -20,8 +20,14 @@ from replication.core.rules import PriorityClass, Rule
 from replication.core.schedule import BadLimit, Limit, parse_schedule
 from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.log.core import bandwidth_shares
-from replication.log.core.bandwidth_shares import Bound, Level, Levels, Tickets, Traffic
-from replication.log.senders import Parcel
+from replication.log.core.bandwidth_shares import (
+    ActiveLimit,
+    LimitState,
+    LimitStates,
+    Tickets,
+    Traffic,
+)
+from replication.log.senders import OutgoingEvent
 from replication.log.sending import throttle_state
 from replication.log.sending.throttle_state import Store
 from replication.log.status import lane_counters
@@ -65,10 +71,10 @@ def _read_limits() -> dict[tuple[str, str], Limit]:
 
 _limit_rows = prepared(BandwidthLimit.objects.all())
 cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
-forget_limits = cached_limits.forget
+clear_limit_cache = cached_limits.forget
 
 
-def _limit_set_in(rule: Rule) -> Limit:
+def _own_rule_limit(rule: Rule) -> Limit:
     """Return the limit that is set in a rule, unless an operator has lifted it."""
     lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
     try:
@@ -83,21 +89,21 @@ def _limit_set_in(rule: Rule) -> Limit:
     )
 
 
-def region_limits(region: str) -> tuple[Bound, ...]:
+def region_limits(region: str) -> tuple[ActiveLimit, ...]:
     """Return the limits for all traffic to a region: the node's and the region's."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
     limits = cached_limits.get()
     if not limits:
         return ()
-    return _bounds({"/".join(name): limits.get(name, Limit()) for name in names})
+    return _active_limits({"/".join(name): limits.get(name, Limit()) for name in names})
 
 
-def tightest_limit(region: str) -> Bound | None:
+def tightest_limit(region: str) -> ActiveLimit | None:
     """Return the lowest limit of a region, None if there is none; its name is `scope/name`."""
     return min(region_limits(region), key=lambda bound: bound.bytes_per_second, default=None)
 
 
-def tightest_rule_limit(region: str) -> Bound | None:
+def tightest_rule_limit(region: str) -> ActiveLimit | None:
     """Return the limit of the only rule that leads to a region, None if there are several."""
     enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = list(enabled.select_related("region")[:2])
@@ -105,7 +111,7 @@ def tightest_rule_limit(region: str) -> Bound | None:
     return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)
 
 
-def rule_limits(rule: Rule | None) -> tuple[Bound, ...]:
+def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
     """Return the limits of a rule and of its bucket."""
     if rule is None:
         return ()
@@ -113,13 +119,15 @@ def rule_limits(rule: Rule | None) -> tuple[Bound, ...]:
     if not (limits or rule.bandwidth_bytes_per_second or rule.schedule):
         return ()
     of_bucket = limits.get((scope, rule.bucket), Limit())
-    return _bounds({f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": _limit_set_in(rule)})
+    return _active_limits(
+        {f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": _own_rule_limit(rule)}
+    )
 
 
-def _bounds(limits: dict[str, Limit]) -> tuple[Bound, ...]:
+def _active_limits(limits: dict[str, Limit]) -> tuple[ActiveLimit, ...]:
     now = clock.now()
     allowed = {name: limit.rate_at(now) for name, limit in limits.items()}
-    return tuple(Bound(name, float(rate)) for name, rate in allowed.items() if rate)
+    return tuple(ActiveLimit(name, float(rate)) for name, rate in allowed.items() if rate)
 
 
 class Meter:
@@ -127,16 +135,16 @@ class Meter:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._levels: dict[str, Level] = {}
+        self._levels: dict[str, LimitState] = {}
         self._store: Store | None = None
         self._retry_at = 0.0
 
-    def take(self, bounds: Sequence[Bound], traffic: Traffic, size_bytes: int) -> Tickets:
+    def take(self, bounds: Sequence[ActiveLimit], traffic: Traffic, size_bytes: int) -> Tickets:
         """Count bytes against limits; they may be sent once `wait_seconds` is 0."""
         if not bounds:
             return {}
 
-        def change(levels: Levels) -> tuple[Levels, Tickets]:
+        def change(levels: LimitStates) -> tuple[LimitStates, Tickets]:
             return bandwidth_shares.take(levels, bounds, traffic, size_bytes, now=clock.monotonic())
 
         names = [bound.name for bound in bounds]
@@ -148,7 +156,9 @@ class Meter:
             self._levels = dict(levels)
             return tickets
 
-    def wait_seconds(self, bounds: Sequence[Bound], traffic: Traffic, tickets: Tickets) -> float:
+    def wait_seconds(
+        self, bounds: Sequence[ActiveLimit], traffic: Traffic, tickets: Tickets
+    ) -> float:
         """Return how long to wait before asking again; 0.0 if the counted bytes may be sent."""
         if not bounds or not tickets:
             return 0.0
@@ -160,7 +170,7 @@ class Meter:
             levels, bounds, traffic, tickets, now=clock.monotonic()
         )
 
-    def debt_seconds(self, bounds: Sequence[Bound], traffic: Traffic) -> float:
+    def debt_seconds(self, bounds: Sequence[ActiveLimit], traffic: Traffic) -> float:
         """Return how long to wait until the bytes counted so far are within the limits."""
         return self.wait_seconds(bounds, traffic, self.take(bounds, traffic, 0)) if bounds else 0.0
 
@@ -188,7 +198,7 @@ class Meter:
 meter = process_state.resettable(Meter())
 
 
-class Halted(Exception):
+class TransferInterrupted(Exception):
     """A transfer stops between two pieces, and goes on later."""
 
 
@@ -201,7 +211,7 @@ class Flow:
         is_small: Count it as small changes instead of with the priority of the rule.
 
     Attributes:
-        meanwhile: Called while the thread waits for an answer, maybe more than once.
+        idle_callback: Called while the thread waits for an answer, maybe more than once.
     """
 
     def __init__(
@@ -209,7 +219,7 @@ class Flow:
     ) -> None:
         self.lane = lane
         self.must_end = must_end
-        self.meanwhile: Callable[[], None] | None = None
+        self.idle_callback: Callable[[], None] | None = None
         self._rule = rule
         urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
         self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
@@ -221,48 +231,48 @@ class Flow:
         for chunk in chunks:
             start = 0
             while start < len(chunk):
-                bounds = bounds_of(self.lane, self._rule)
+                bounds = active_limits(self.lane, self._rule)
                 piece = chunk[start : start + _piece_bytes(bounds)]
                 waited_seconds = self._wait(bounds, len(piece), must_end)
                 yield piece
                 with self._counting:
                     self._paced_bytes += len(piece)
-                lane_counters.sent(self.lane.pk, len(piece), waited_seconds)
+                lane_counters.count_sent(self.lane.pk, len(piece), waited_seconds)
                 start += len(piece)
                 self._checkpoint()
 
     def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
         """Run a function that sends for this flow and returns its bytes and its results."""
-        with begin(self):
+        with use_flow(self):
             sent_bytes, results = send()
         # `paced` has counted its bytes already.
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
-        lane_counters.sent(self.lane.pk, rest_bytes)
-        if bounds := bounds_of(self.lane, self._rule):
+        lane_counters.count_sent(self.lane.pk, rest_bytes)
+        if bounds := active_limits(self.lane, self._rule):
             meter.take(bounds, self._traffic, rest_bytes)
         return sent_bytes, results
 
     def debt_seconds(self) -> float:
         """Return how long to wait until the bytes sent so far are within the limits."""
-        return meter.debt_seconds(bounds_of(self.lane, self._rule), self._traffic)
+        return meter.debt_seconds(active_limits(self.lane, self._rule), self._traffic)
 
-    def pay(self) -> None:
-        """Wait until the bytes sent so far are within the limits, or raise `Halted`."""
+    def wait_for_budget(self) -> None:
+        """Wait until the sent bytes are within the limits, or raise `TransferInterrupted`."""
         began = clock.monotonic()
         while seconds := self.debt_seconds():
             if self.must_end():
-                raise Halted
+                raise TransferInterrupted
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
-        lane_counters.sent(self.lane.pk, 0, clock.monotonic() - began)
+        lane_counters.count_sent(self.lane.pk, 0, clock.monotonic() - began)
 
     def _wait(
-        self, bounds: Sequence[Bound], size_bytes: int, must_end: Callable[[], bool]
+        self, bounds: Sequence[ActiveLimit], size_bytes: int, must_end: Callable[[], bool]
     ) -> float:
         """Wait until so many bytes may be sent; return the seconds waited."""
         if must_end():
-            raise Halted
+            raise TransferInterrupted
         tickets = meter.take(bounds, self._traffic, size_bytes)
         if not tickets:
             return 0.0
@@ -270,31 +280,31 @@ class Flow:
         while seconds := meter.wait_seconds(bounds, self._traffic, tickets):
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
             if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
-                raise Halted
+                raise TransferInterrupted
             # An operator may have lifted a limit.
-            bounds = bounds_of(self.lane, self._rule)
+            bounds = active_limits(self.lane, self._rule)
         return clock.monotonic() - began
 
     def _checkpoint(self) -> None:
         """Once a second, save the progress and stop if an operator has paused the transfer."""
-        if lane_counters.is_due(self.lane.pk):
+        if lane_counters.is_flush_due(self.lane.pk):
             # A large body may take hours, but the destination is answering.
             Lane.objects.filter(pk=self.lane.pk).update(
-                last_success_at=clock.utcnow(), **lane_counters.unsaved(self.lane)
+                last_success_at=clock.utcnow(), **lane_counters.take_row_updates(self.lane)
             )
             if self._is_stopped():
-                raise Halted
+                raise TransferInterrupted
 
     def _is_stopped(self) -> bool:
         """Return whether the lane or the rule is paused; the flows of jobs override this."""
-        return is_stopped(self.lane.pk, self._rule.name if self._rule else "")
+        return is_paused(self.lane.pk, self._rule.name if self._rule else "")
 
 
 _current: ContextVar[Flow | None] = ContextVar("flow", default=None)
 
 
 @contextmanager
-def begin(flow: Flow) -> Iterator[Flow]:
+def use_flow(flow: Flow) -> Iterator[Flow]:
     """Let this thread send for a flow."""
     token = _current.set(flow)
     try:
@@ -308,17 +318,17 @@ def is_resumable() -> bool:
     return _current.get() is not None
 
 
-def meanwhile() -> Callable[[], None] | None:
+def idle_callback() -> Callable[[], None] | None:
     """Return the work for this thread while it waits for an answer, None if there is none."""
     flow = _current.get()
-    return None if flow is None else flow.meanwhile
+    return None if flow is None else flow.idle_callback
 
 
-def saved(size_bytes: int) -> None:
+def count_saved_bytes(size_bytes: int) -> None:
     """Count the bytes that compression saves."""
     flow = _current.get()
     if flow is not None:
-        lane_counters.saved(flow.lane.pk, size_bytes)
+        lane_counters.count_saved_bytes(flow.lane.pk, size_bytes)
 
 
 def paced(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:
@@ -334,14 +344,14 @@ def paced(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]
     return chunks if flow is None else flow.paced(chunks, is_whole=is_whole)
 
 
-def is_stopped(lane_id: int, rule_name: str) -> bool:
+def is_paused(lane_id: int, rule_name: str) -> bool:
     """Return whether an operator has paused a lane or a rule."""
     is_running = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).exists()
     rule = BucketReplicationConfig.objects.filter(name=rule_name, is_paused=True)
     return not is_running or (bool(rule_name) and rule.exists())
 
 
-def bounds_of(lane: Lane, rule: Rule | None) -> tuple[Bound, ...]:
+def active_limits(lane: Lane, rule: Rule | None) -> tuple[ActiveLimit, ...]:
     """Return the limits that hold now; traffic between members has none."""
     if lane.destination_kind != DestinationKind.REGION:
         return ()
@@ -351,18 +361,20 @@ def bounds_of(lane: Lane, rule: Rule | None) -> tuple[Bound, ...]:
 def batch_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     """Return how many bytes to send in one request: what the limits allow in a second."""
     lowest_rate = min(
-        (bound.bytes_per_second for bound in bounds_of(lane, rule)), default=bytes_max
+        (bound.bytes_per_second for bound in active_limits(lane, rule)), default=bytes_max
     )
     return int(max(BATCH_BYTES_MIN, min(bytes_max, lowest_rate)))
 
 
-def with_lane_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
+def lane_body_bytes_max(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     """Return up to which size a body is sent with its lane, because it delays nothing there."""
-    allowed = [int(bound.bytes_per_second * WITH_LANE_SECONDS) for bound in bounds_of(lane, rule)]
+    allowed = [
+        int(bound.bytes_per_second * WITH_LANE_SECONDS) for bound in active_limits(lane, rule)
+    ]
     return min([bytes_max, *(max(BATCH_BYTES_MIN, size_bytes) for size_bytes in allowed)])
 
 
-def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
+def charge_rules(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> None:
     """Divide the bytes of a batch among its rules, and count them against their limits."""
     sizes: dict[str, int] = {}
     rules: dict[str, Rule] = {}
@@ -376,7 +388,7 @@ def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
         meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
 
 
-def _piece_bytes(bounds: Sequence[Bound]) -> int:
+def _piece_bytes(bounds: Sequence[ActiveLimit]) -> int:
     if not bounds:
         return PIECE_BYTES_MAX
     lowest_rate = min(bound.bytes_per_second for bound in bounds)

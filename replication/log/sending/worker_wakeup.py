@@ -36,7 +36,7 @@ EXPIRES_SECONDS = 5
 POLL_SECONDS = 0.1
 
 
-class Doorbell:
+class WorkerNotifier:
     """Collects calls and sends at most one message per `PAUSE_SECONDS`."""
 
     def __init__(self) -> None:
@@ -47,13 +47,13 @@ class Doorbell:
         self._thread: threading.Thread | None = None
         self._is_failing = False
 
-    def ring(self, shard: int, *, regions_only: bool = False) -> None:
+    def notify(self, shard: int, *, regions_only: bool = False) -> None:
         """Announce that a shard of the log has new events; return at once.
 
         Args:
             regions_only: The members have the events already.
         """
-        wake(shard)
+        wake_workers(shard)
         with self._lock:
             self._shards.add(shard)
             self._for_members = self._for_members or not regions_only
@@ -97,27 +97,27 @@ class Doorbell:
             release_connections()
 
 
-doorbell = Doorbell()
+notifier = WorkerNotifier()
 
 
 @cache
-def ringer(shard: int) -> Callable[[], None]:
+def notify_callback(shard: int) -> Callable[[], None]:
     """Return the same function for all writes to a shard, so that a commit rings once."""
-    return lambda: doorbell.ring(shard)
+    return lambda: notifier.notify(shard)
 
 
-def wake(shard: int) -> None:
+def wake_workers(shard: int) -> None:
     """Wake the workers that wait for a shard; opening fails at once if there are none."""
     with contextlib.suppress(OSError):
         os.close(os.open(f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", os.O_WRONLY | os.O_NONBLOCK))
 
 
-def wait_until(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
+def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
     """Wait until a shard of the log has grown; return False if the time runs out first."""
     path, ends_at = f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", clock.monotonic() + seconds_max
     while clock.monotonic() < ends_at:
         # The pipe is opened before the log is checked, so no change falls in between.
-        pipe = _open(path)
+        pipe = _open_fifo(path)
         try:
             if has_grown():
                 return True
@@ -131,7 +131,7 @@ def wait_until(has_grown: Callable[[], bool], shard: int, seconds_max: float) ->
     return False
 
 
-def _open(path: str) -> int | None:
+def _open_fifo(path: str) -> int | None:
     with contextlib.suppress(OSError):
         if not Path(path).is_fifo():
             Path(path).parent.mkdir(mode=0o700, exist_ok=True)

@@ -13,12 +13,12 @@ from typing import Any
 from django.db.models import CharField, Count, Min, Q, QuerySet, Sum, Value
 
 from replication.core.failure_causes import (
-    OF_ONE_BUCKET,
+    PER_BUCKET_CAUSES,
     Advice,
     Cause,
-    advice_on,
+    advice_for,
     explain,
-    with_help,
+    explain_with_fix,
 )
 from replication.log.core.circuit_breaker import FATAL
 from replication.log.status import member_progress, selectors
@@ -73,7 +73,7 @@ class Failure:
 
     @property
     def advice(self) -> Advice:
-        return advice_on(self.cause)
+        return advice_for(self.cause)
 
     @property
     def title(self) -> str:
@@ -93,16 +93,18 @@ def failures() -> list[Failure]:
     """Return all failures, those that need a person first; a constant number of queries."""
     # Events that were left to a stream count with their link.
     retried = Delivery.objects.filter(state=DeliveryState.RETRY).exclude(cause="")
-    groups = _by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
-    groups += _by_lane(retried.exclude(selectors.IS_IN_STREAM))
-    ranked = [*_by_destination(groups), *_failed_links()]
+    groups = _count_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
+    groups += _count_by_lane(retried.exclude(selectors.IS_IN_STREAM))
+    ranked = [*_group_by_destination(groups), *_failed_links()]
     ranked.sort(key=lambda f: (not f.needs_person, f.state != WAITING, -f.count))
     return ranked[:GROUPS_MAX]
 
 
 def parked() -> list[Failure]:
     """Return what waits for a person, by destination and cause, the largest group first."""
-    groups = _by_destination(_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED)))
+    groups = _group_by_destination(
+        _count_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
+    )
     return sorted(groups, key=lambda failure: (-failure.count, failure.destination, failure.cause))
 
 
@@ -125,7 +127,7 @@ def deliveries(
     return (rows.filter(event__bucket=bucket) if bucket else rows).order_by("-pk")
 
 
-def buckets_of(rows: QuerySet[Delivery]) -> list[tuple[str, int]]:
+def counts_by_bucket(rows: QuerySet[Delivery]) -> list[tuple[str, int]]:
     """Return the buckets of some failed events with their numbers, the largest first."""
     counted = rows.exclude(event__bucket="").values_list("event__bucket").annotate(n=Count("pk"))
     return list(counted.order_by("-n", "event__bucket")[:BUCKETS_MAX])
@@ -133,18 +135,18 @@ def buckets_of(rows: QuerySet[Delivery]) -> list[tuple[str, int]]:
 
 def refusal_reasons() -> dict[tuple[str, str, str], str]:
     """Return a message of the events that regions refuse, by region, bucket and cause."""
-    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=OF_ONE_BUCKET)
+    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=PER_BUCKET_CAUSES)
     groups = rows.values_list("lane__destination", "event__bucket", "cause").annotate(Min("reason"))
     return {(region, bucket, cause): reason for region, bucket, cause, reason in groups}
 
 
 def refused_counts() -> dict[int, int]:
     """Return how many events of each lane are parked for a cause that concerns one bucket."""
-    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=OF_ONE_BUCKET)
+    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=PER_BUCKET_CAUSES)
     return dict(rows.values_list("lane_id").annotate(Count("pk")))
 
 
-def _by_destination(groups: Sequence[Any]) -> list[Failure]:
+def _group_by_destination(groups: Sequence[Any]) -> list[Failure]:
     """Combine the groups of a destination's lanes, each with its first event."""
     lanes = Lane.objects.in_bulk({group["lane_id"] for group in groups})
     merged: dict[tuple[str, ...], list[Any]] = defaultdict(list)
@@ -158,7 +160,7 @@ def _by_destination(groups: Sequence[Any]) -> list[Failure]:
     examples = Delivery.objects.select_related("event", "lane").in_bulk(ids.values())
     return [
         replace(
-            of_delivery(examples[ids[key]]),
+            failure_from_delivery(examples[ids[key]]),
             count=sum(group["count"] for group in some),
             next_attempt_at=min(filter(None, (group["next_at"] for group in some)), default=None),
         )
@@ -167,7 +169,7 @@ def _by_destination(groups: Sequence[Any]) -> list[Failure]:
     ]
 
 
-def _by_lane(rows: QuerySet[Delivery]) -> list[Any]:
+def _count_by_lane(rows: QuerySet[Delivery]) -> list[Any]:
     """Count deliveries in the order of an index, because there may be millions."""
     return list(
         rows.values("state", "cause", "lane_id")
@@ -176,7 +178,7 @@ def _by_lane(rows: QuerySet[Delivery]) -> list[Any]:
     )
 
 
-def of_delivery(row: Delivery) -> Failure:
+def failure_from_delivery(row: Delivery) -> Failure:
     return Failure(
         cause=row.cause or Cause.OTHER.value,
         kind=row.lane.destination_kind,
@@ -253,21 +255,21 @@ def parked_deliveries(*, limit: int, pk: int | None = None) -> list[Delivery]:
     return list(rows.select_related("lane", "event").order_by("-pk")[:limit])
 
 
-def evicted() -> list[str]:
+def evicted_nodes() -> list[str]:
     return sorted(member_progress.evicted_ids())
 
 
-def quarantined() -> int:
+def quarantined_count() -> int:
     return QuarantinedVersion.objects.filter(outcome=QuarantineOutcome.OPEN).count()
 
 
-def _standing_conflicts() -> QuerySet[ConflictRecord]:
+def _unresolved_conflicts() -> QuerySet[ConflictRecord]:
     return ConflictRecord.objects.filter(state=ConflictState.OPEN, is_standing=True)
 
 
 def open_conflicts() -> OpenConflicts:
     return OpenConflicts(
-        **_standing_conflicts().aggregate(count=Count("pk"), oldest_at=Min("detected_at"))
+        **_unresolved_conflicts().aggregate(count=Count("pk"), oldest_at=Min("detected_at"))
     )
 
 
@@ -277,14 +279,14 @@ def held_deletes() -> int:
     return int(holds.aggregate(total=Sum("held"))["total"] or 0)
 
 
-def undecided() -> dict[str, int]:
+def pending_decision_counts() -> dict[str, int]:
     """Return how many conflicts, held deletes and quarantined objects wait, with one query.
 
     The keys are model names such as `deletehold`; zeros are left out.
     """
     quarantined = QuarantinedVersion.objects.filter(outcome=QuarantineOutcome.OPEN)
     counted = [
-        (_standing_conflicts(), Count("pk")),
+        (_unresolved_conflicts(), Count("pk")),
         (DeleteHold.objects.filter(state=HoldState.HELD), Sum("held")),
         (quarantined, Count("pk")),
     ]
@@ -298,20 +300,20 @@ def undecided() -> dict[str, int]:
     return {kind: int(number or 0) for kind, number in first.union(*others, all=True)}
 
 
-def differs_from() -> str:
+def divergent_peer() -> str:
     """Return the node whose last comparison with this one left differences, "" for none."""
     last = Comparison.objects.filter(state=JobState.DONE, bucket="").first()
     return "" if last is None or last.is_clean else last.peer
 
 
-def lanes_given_up() -> dict[str, int]:
+def lanes_needing_resync() -> dict[str, int]:
     """Return how many lanes to each region have stopped until a new copy is made."""
     rows = Lane.objects.filter(state=LaneState.RESYNC).values("destination")
     return dict(rows.annotate(count=Count("pk")).values_list("destination", "count"))
 
 
-def why_deletes_are_kept() -> str:
-    return member_progress.of_region().blocked_because
+def tombstone_retention_reason() -> str:
+    return member_progress.region_progress().blocked_because
 
 
 def removed_counts() -> dict[str, int]:
@@ -338,7 +340,7 @@ def blocked_links() -> dict[tuple[str, str], BlockedLink]:
     return {
         (row.kind, row.destination): BlockedLink(
             why=explain(row.cause, row.reason),
-            blocked=with_help(row.cause, row.reason) if row.cause in fatal else "",
+            blocked=explain_with_fix(row.cause, row.reason) if row.cause in fatal else "",
         )
         for row in rows
     }

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.db.models import F
 
-from replication.core.link_figures import Ages
+from replication.core.link_figures import AgeHistogram
 from replication.log.core.token_bucket import BandwidthTracker
 from replication.models import Lane
 from rs3gw.common import clock, process_state
@@ -15,21 +15,21 @@ from rs3gw.common import clock, process_state
 WRITE_INTERVAL_SECONDS = 1.0
 
 
-class _Count:
+class _LaneCounters:
     def __init__(self) -> None:
         self.tracker = BandwidthTracker()
         self.sent_bytes = 0
         self.saved_bytes = 0
         self.throttled_seconds = 0.0
         self.written_at = clock.monotonic()
-        self.ages = Ages()
+        self.ages = AgeHistogram()
 
 
-_counts: defaultdict[int, _Count] = process_state.resettable(defaultdict(_Count))
+_counts: defaultdict[int, _LaneCounters] = process_state.resettable(defaultdict(_LaneCounters))
 _lock = threading.Lock()
 
 
-def sent(lane_id: int, size_bytes: int, throttled_seconds: float = 0.0) -> None:
+def count_sent(lane_id: int, size_bytes: int, throttled_seconds: float = 0.0) -> None:
     with _lock:
         count = _counts[lane_id]
         count.tracker.record(size_bytes, clock.monotonic())
@@ -37,7 +37,7 @@ def sent(lane_id: int, size_bytes: int, throttled_seconds: float = 0.0) -> None:
         count.throttled_seconds += throttled_seconds
 
 
-def arrived(lane_id: int, ages_seconds: Iterable[float]) -> None:
+def record_delivery_ages(lane_id: int, ages_seconds: Iterable[float]) -> None:
     """Count delivered events by their age."""
     with _lock:
         ages = _counts[lane_id].ages
@@ -45,21 +45,21 @@ def arrived(lane_id: int, ages_seconds: Iterable[float]) -> None:
             ages.add(age_seconds)
 
 
-def take_ages() -> dict[int, Ages]:
+def take_age_histograms() -> dict[int, AgeHistogram]:
     """Return the ages of delivered events by lane, since the last call."""
     with _lock:
         ages = {lane_id: count.ages for lane_id, count in _counts.items()}
         for count in _counts.values():
-            count.ages = Ages()
+            count.ages = AgeHistogram()
     return ages
 
 
-def saved(lane_id: int, size_bytes: int) -> None:
+def count_saved_bytes(lane_id: int, size_bytes: int) -> None:
     with _lock:
         _counts[lane_id].saved_bytes += size_bytes
 
 
-def unsaved(lane: Lane) -> dict[str, Any]:
+def take_row_updates(lane: Lane) -> dict[str, Any]:
     """Return the changes to a lane's row; they count as saved."""
     now = clock.monotonic()
     with _lock:
@@ -79,7 +79,7 @@ def unsaved(lane: Lane) -> dict[str, Any]:
         }
 
 
-def is_due(lane_id: int) -> bool:
+def is_flush_due(lane_id: int) -> bool:
     """Return whether a lane's row is older than `WRITE_INTERVAL_SECONDS`."""
     with _lock:
         count = _counts.get(lane_id)

@@ -30,8 +30,8 @@ OWN_FRESH_SECONDS = 10.0
 EVENTS_READ_MAX = 10_000
 # A changed report is saved after this time, an unchanged one only to stay valid.
 CHANGED_SECONDS = 5.0
-SAME_SECONDS = 30.0
-FORGOTTEN_AFTER = timedelta(minutes=3)
+UNCHANGED_SECONDS = 30.0
+REPORT_TTL = timedelta(minutes=3)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +55,7 @@ _written: dict[str, tuple[float, list[ReportedLink]]] = process_state.resettable
 )
 
 
-def _read_own() -> list[ReportedLink]:
+def _read_local_links() -> list[ReportedLink]:
     """Return this node's links to regions, and its links to members that are late."""
 
     def link_of(status: LaneStatus) -> tuple[str, str]:
@@ -74,8 +74,8 @@ def _read_own() -> list[ReportedLink]:
     return reports
 
 
-_own = Expiring(_read_own, OWN_FRESH_SECONDS)
-own_links = _own.get
+_own = Expiring(_read_local_links, OWN_FRESH_SECONDS)
+local_links = _own.get
 
 
 def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
@@ -100,9 +100,9 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
     )
 
 
-def for_gossip() -> list[list[object]]:
+def gossip_report() -> list[list[object]]:
     """Return this node's report for gossip."""
-    return [reported.to_json() for reported in own_links()]
+    return [reported.to_json() for reported in local_links()]
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
@@ -119,7 +119,7 @@ def save(
     """Save a report, unless that was done a moment ago."""
     sender = f"{kind}:{name}"
     written_at, saved = _written.get(sender, (float("-inf"), []))
-    interval_seconds = SAME_SECONDS if reports == saved else CHANGED_SECONDS
+    interval_seconds = UNCHANGED_SECONDS if reports == saved else CHANGED_SECONDS
     # An empty report needs no row.
     if clock.monotonic() - written_at < interval_seconds or not (reports or saved or any(nodes)):
         return
@@ -136,8 +136,8 @@ def save(
     )
 
 
-def recent() -> list[LinkReport]:
-    rows = ToldLinks.objects.filter(told_at__gt=clock.utcnow() - FORGOTTEN_AFTER)
+def recent_reports() -> list[LinkReport]:
+    rows = ToldLinks.objects.filter(told_at__gt=clock.utcnow() - REPORT_TTL)
     return [
         LinkReport(
             kind=row.kind,

@@ -17,25 +17,25 @@ from django.db.models.functions import Coalesce, Greatest
 from replication.core.link_figures import (
     MINUTE_SECONDS,
     QUARTER_SECONDS,
-    Ages,
-    Figures,
-    in_a_row,
-    together,
+    AgeHistogram,
+    LinkStats,
+    combine_links,
+    combine_spans,
 )
 from replication.log.status import failures, lane_counters, link_reports, rpo_targets, selectors
 from replication.log.status.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
 from rs3gw.common import clock, process_state
 
-KEPT = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
+RETENTION = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
 Link = tuple[str, str]
 # Longer charts use quarters of an hour.
 MINUTES_SECONDS_MAX = 3 * 3600
 SECONDS_MAX = 31 * 86_400
 LINKS_MAX = 8
-_FIGURES = tuple(Figures.__dataclass_fields__)
-Row = tuple[datetime, Figures]
-Steps = Sequence[Figures | None]
+_FIGURES = tuple(LinkStats.__dataclass_fields__)
+Row = tuple[datetime, LinkStats]
+Steps = Sequence[LinkStats | None]
 
 
 # When each link was last sampled, and the bytes that it had delivered by then.
@@ -45,24 +45,24 @@ _last_totals: dict[Link, tuple[float, int]] = process_state.resettable({})
 def write_samples(now: datetime | None = None) -> bool:
     """Save a sample of this minute, or of `now`; return False if there is one already."""
     now = now or clock.utcnow()
-    at = begin_of(now, MINUTE_SECONDS)
+    at = span_start(now, MINUTE_SECONDS)
     if NodeSample.objects.filter(span=Span.MINUTE, at=at).exists():
         return False
     statuses = selectors.lanes_overview()
     _save_backlogs(statuses)
     links = _sampled_links(statuses)
-    whole = together([*links.values(), *_reported_by_members()])
+    whole = combine_links([*links.values(), *_reported_by_members()])
     conflicts = failures.open_conflicts().count
-    _write(Span.MINUTE, at, links, whole, conflicts=conflicts, late=_late(now))
-    _roll_up(begin_of(now, QUARTER_SECONDS))
-    for span, kept in KEPT.items():
+    _save_sample(Span.MINUTE, at, links, whole, conflicts=conflicts, late=_missed_rpo_rows(now))
+    _roll_up(span_start(now, QUARTER_SECONDS))
+    for span, kept in RETENTION.items():
         for model in (LinkSample, NodeSample):
             model.objects.filter(span=span, at__lt=now - kept).delete()
-    ToldLinks.objects.filter(told_at__lt=now - KEPT[Span.MINUTE]).delete()
+    ToldLinks.objects.filter(told_at__lt=now - RETENTION[Span.MINUTE]).delete()
     return True
 
 
-def begin_of(moment: datetime, span_seconds: int) -> datetime:
+def span_start(moment: datetime, span_seconds: int) -> datetime:
     return clock.from_ms(int(moment.timestamp()) // span_seconds * span_seconds * 1000)
 
 
@@ -76,11 +76,11 @@ def _save_backlogs(statuses: Iterable[selectors.LaneStatus]) -> None:
     Lane.objects.bulk_update(changed, ["waiting_bytes", "left_out", "waiting_since"])
 
 
-def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, Figures]:
+def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, LinkStats]:
     lanes: dict[Link, list[selectors.LaneStatus]] = defaultdict(list)
     for status in statuses:
         lanes[str(status.lane.destination_kind), status.lane.destination].append(status)
-    now, arrived = clock.monotonic(), lane_counters.take_ages()
+    now, arrived = clock.monotonic(), lane_counters.take_age_histograms()
     before = dict(_last_totals)
     _last_totals.clear()
     figures = {}
@@ -90,18 +90,18 @@ def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, Figur
         then, then_bytes = before.get(link, (now, 0))
         has_rate = then < now and then_bytes <= total_bytes
         rate = (total_bytes - then_bytes) / (now - then) if has_rate else None
-        figures[link] = _figures(group, arrived, rate)
+        figures[link] = _link_stats(group, arrived, rate)
     return figures
 
 
-def _figures(
-    lanes: list[selectors.LaneStatus], arrived: dict[int, Ages], rate: float | None
-) -> Figures:
-    ages = Ages()
+def _link_stats(
+    lanes: list[selectors.LaneStatus], arrived: dict[int, AgeHistogram], rate: float | None
+) -> LinkStats:
+    ages = AgeHistogram()
     for status in lanes:
-        ages.add_all(arrived.get(status.lane.pk, Ages()))
+        ages.add_all(arrived.get(status.lane.pk, AgeHistogram()))
     sums = selectors.summarise(lanes)
-    return Figures(
+    return LinkStats(
         p50_seconds=ages.percentile(0.5),
         p95_seconds=ages.percentile(0.95),
         oldest_seconds=sums.lag.max_seconds,
@@ -112,32 +112,32 @@ def _figures(
     )
 
 
-def _reported_by_members() -> list[Figures]:
+def _reported_by_members() -> list[LinkStats]:
     """Return what the other nodes of this region report of their links."""
     return [
-        Figures(
+        LinkStats(
             oldest_seconds=link.lag_seconds,
             waiting=link.waiting,
             waiting_bytes=link.waiting_bytes,
             rate_bytes_per_second=link.rate_bytes_per_second,
             parked=link.parked,
         )
-        for report in link_reports.recent()
+        for report in link_reports.recent_reports()
         if report.kind == DestinationKind.MEMBER
         for link in report.links
     ]
 
 
-def _late(now: datetime) -> list[list[Any]]:
+def _missed_rpo_rows(now: datetime) -> list[list[Any]]:
     now_ms = int(now.timestamp() * 1000)
     return [
         [rule.rule, rule.target_seconds, now_ms - int(rule.waiting_seconds * 1000)]
-        for rule in rpo_targets.missed()
+        for rule in rpo_targets.missed_targets()
     ]
 
 
-def _write(
-    span: Span, at: datetime, links: dict[Link, Figures], whole: Figures, **fields: Any
+def _save_sample(
+    span: Span, at: datetime, links: dict[Link, LinkStats], whole: LinkStats, **fields: Any
 ) -> None:
     """Save a sample. The node's row comes last, so where it exists the sample is complete.
 
@@ -159,19 +159,19 @@ def _roll_up(before: datetime) -> None:
     minutes = NodeSample.objects.filter(span=Span.MINUTE, at__lt=before).order_by("at")
     if last is not None:
         minutes = minutes.filter(at__gte=last.at + timedelta(seconds=QUARTER_SECONDS))
-    for at, group in groupby(minutes, key=lambda row: begin_of(row.at, QUARTER_SECONDS)):
+    for at, group in groupby(minutes, key=lambda row: span_start(row.at, QUARTER_SECONDS)):
         rows = list(group)
-        links: dict[Link, list[Figures]] = defaultdict(list)
+        links: dict[Link, list[LinkStats]] = defaultdict(list)
         samples = LinkSample.objects.filter(
             span=Span.MINUTE, at__gte=at, at__lt=at + timedelta(seconds=QUARTER_SECONDS)
         )
         for row in samples:
             links[row.kind, row.destination].append(row.to_figures())
-        _write(
+        _save_sample(
             Span.QUARTER,
             at,
-            {link: in_a_row(spans) for link, spans in links.items()},
-            in_a_row([row.to_figures() for row in rows]),
+            {link: combine_spans(spans) for link, spans in links.items()},
+            combine_spans([row.to_figures() for row in rows]),
             conflicts=max(row.conflicts for row in rows),
             late=rows[-1].late,
         )
@@ -193,7 +193,7 @@ class History:
     links: Mapping[Link, Steps]
 
 
-def read(seconds: int, *, links: Collection[Link] | None = None) -> History:
+def read_history(seconds: int, *, links: Collection[Link] | None = None) -> History:
     """Return the latest samples.
 
     Args:
@@ -202,26 +202,26 @@ def read(seconds: int, *, links: Collection[Link] | None = None) -> History:
     """
     now = clock.utcnow()
     step_seconds = MINUTE_SECONDS if seconds <= MINUTES_SECONDS_MAX else QUARTER_SECONDS
-    since = begin_of(now - timedelta(seconds=seconds), step_seconds)
+    since = span_start(now - timedelta(seconds=seconds), step_seconds)
     wanted = _samples_since(since, step_seconds)
     nodes = NodeSample.objects.filter(wanted).values_list("at", "conflicts", *_FIGURES)
     rows = [(at, conflicts, _from_columns(values)) for at, conflicts, *values in nodes]
     last = max((at for at, _, _ in rows), default=now)
     count = int((last - since).total_seconds()) // step_seconds + 1
     steps = [since + timedelta(seconds=step_seconds * number) for number in range(count)]
-    chosen = _worst(wanted) if links is None else links
+    chosen = _most_lagging_links(wanted) if links is None else links
     conflicts_at: dict[datetime, int] = defaultdict(int)
     for at, conflicts, _ in rows:
-        step = begin_of(at, step_seconds)
+        step = span_start(at, step_seconds)
         conflicts_at[step] = max(conflicts, conflicts_at[step])
     return History(
         step_seconds=step_seconds,
         at=steps,
-        whole=_in_steps(((at, figures) for at, _, figures in rows), steps, step_seconds),
+        whole=_resample(((at, figures) for at, _, figures in rows), steps, step_seconds),
         conflicts=[conflicts_at.get(step) for step in steps],
         links={
-            link: _in_steps(samples, steps, step_seconds)
-            for link, samples in _steps_of_links(wanted, chosen).items()
+            link: _resample(samples, steps, step_seconds)
+            for link, samples in _samples_by_link(wanted, chosen).items()
         },
     )
 
@@ -235,14 +235,14 @@ def _samples_since(since: datetime, step_seconds: int) -> Q:
     return Q(span=Span.QUARTER, at__gte=since) | Q(span=Span.MINUTE, at__gte=rest)
 
 
-def _worst(wanted: Q) -> list[Link]:
+def _most_lagging_links(wanted: Q) -> list[Link]:
     lag = Greatest(Coalesce("p95_seconds", 0.0), "oldest_seconds")
     samples = LinkSample.objects.filter(wanted).values("kind", "destination").annotate(lag=Max(lag))
     ranked = samples.order_by("-lag", "kind", "destination")[:LINKS_MAX]
     return list(ranked.values_list("kind", "destination"))
 
 
-def _steps_of_links(wanted: Q, chosen: Collection[Link]) -> dict[Link, list[Row]]:
+def _samples_by_link(wanted: Q, chosen: Collection[Link]) -> dict[Link, list[Row]]:
     samples: dict[Link, list[Row]] = {link: [] for link in chosen}
     rows = LinkSample.objects.filter(wanted, destination__in={name for _, name in chosen})
     for kind, name, at, *values in rows.values_list("kind", "destination", "at", *_FIGURES):
@@ -251,17 +251,17 @@ def _steps_of_links(wanted: Q, chosen: Collection[Link]) -> dict[Link, list[Row]
     return samples
 
 
-def _from_columns(values: Iterable[Any]) -> Figures:
-    return Figures(**dict(zip(_FIGURES, values, strict=True)))
+def _from_columns(values: Iterable[Any]) -> LinkStats:
+    return LinkStats(**dict(zip(_FIGURES, values, strict=True)))
 
 
-def _in_steps(
+def _resample(
     rows: Iterable[Row], steps: Sequence[datetime], step_seconds: int
-) -> list[Figures | None]:
-    by_step: dict[datetime, list[Figures]] = defaultdict(list)
+) -> list[LinkStats | None]:
+    by_step: dict[datetime, list[LinkStats]] = defaultdict(list)
     for at, figures in rows:
-        by_step[begin_of(at, step_seconds)].append(figures)
-    return [in_a_row(by_step[step]) if step in by_step else None for step in steps]
+        by_step[span_start(at, step_seconds)].append(figures)
+    return [combine_spans(by_step[step]) if step in by_step else None for step in steps]
 
 
 def last_sample() -> NodeSample | None:

@@ -1,7 +1,7 @@
 """The progress of all members, and what follows from it.
 
 Members send their progress by gossip. It is saved in a row for each of their disks, because a new
-disk begins again. `of_region` combines it with this node's own; `core.applied_by_all`
+disk begins again. `region_progress` combines it with this node's own; `core.applied_by_all`
 decides.
 """
 
@@ -47,7 +47,7 @@ _open_evictions = prepared(Eviction.objects.filter(ended_at__isnull=True))
 _IS_EVICTED = "SELECT 1 FROM replication_eviction WHERE node_id = %s AND ended_at IS NULL"
 
 # Returns why deletes must not be forgotten now, or "", such as a comparison that is running.
-why_tombstones_stay: Slot[[], str] = Slot()
+tombstone_retention_reason: Slot[[], str] = Slot()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,13 +72,13 @@ _lock = threading.Lock()
 def own_progress() -> MemberProgress:
     # The log is read last, so the result never claims that an event has left the log too early.
     frontiers = selectors.frontiers()
-    settled = own_settled()
+    settled = local_trimmed_frontiers()
     writers = frozenset(settled)
     settled |= _below_first_in_log(_remote_writers())
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
 
 
-def own_settled() -> dict[int, int]:
+def local_trimmed_frontiers() -> dict[int, int]:
     """Return the number up to which no event of this node's own writers is in its log."""
     return _below_first_in_log(_own_writers())
 
@@ -88,7 +88,7 @@ def _below_first_in_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[
     return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
 
 
-def of_region() -> RegionProgress:
+def region_progress() -> RegionProgress:
     """Return the progress of the region now."""
     snapshot = cluster_selectors.read()
     evicted = evicted_ids()
@@ -99,11 +99,11 @@ def of_region() -> RegionProgress:
     }
     common = common_progress(own_progress(), others)
     return RegionProgress(
-        common=common, others=others, blocked_because=_blocked_because(common, snapshot)
+        common=common, others=others, blocked_because=_cleanup_blocked_reason(common, snapshot)
     )
 
 
-def _blocked_because(common: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
+def _cleanup_blocked_reason(common: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
     if not snapshot.own.is_member or is_rejoining():
         return "this node is joining"
     joining = [n.node_id for n in snapshot.members if not n.is_member and not n.is_self]
@@ -113,26 +113,26 @@ def _blocked_because(common: CommonProgress, snapshot: cluster_selectors.Snapsho
         return f"{', '.join(common.silent)} has not reported its progress"
     if common.ahead:
         return f"changes of {', '.join(common.ahead)} are on their way"
-    return why_tombstones_stay()
+    return tombstone_retention_reason()
 
 
 def _progress_of(node: NodeInfo) -> MemberProgress | None:
     row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
     if row is None:
         return None
-    frontiers, settled = _numbers(row.frontiers), _numbers(row.settled)
+    frontiers, settled = _parse_frontiers(row.frontiers), _parse_frontiers(row.settled)
     writers = frozenset(a for a in frontiers if a & ~SHARD_MASK == node.actor)
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
 
 
-def _numbers(value: object) -> dict[int, int]:
+def _parse_frontiers(value: object) -> dict[int, int]:
     """Return a JSON object of whole numbers; raise `ValueError` for anything else."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     return {int(actor): int(seq) for actor, seq in value.items()}
 
 
-def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
+def save_reported_progress(node: NodeInfo, section: Mapping[str, object]) -> bool:
     """Save the progress that a member sent; return whether it was saved.
 
     That is done only if something changed, and at most every `STORE_INTERVAL_SECONDS`.
@@ -146,7 +146,10 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
     incarnation = int(str(section.get("incarnation", 0)))
     if not node.is_member or not incarnation or section.get("actor") != node.actor:
         return False
-    frontiers, settled = _numbers(section.get("frontiers")), _numbers(section.get("settled"))
+    frontiers, settled = (
+        _parse_frontiers(section.get("frontiers")),
+        _parse_frontiers(section.get("settled")),
+    )
     report = (node.actor, incarnation, frontiers, settled)
     with _lock:
         saved_at, saved = _saved.get(node.node_id, (float("-inf"), None))
@@ -167,7 +170,7 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
     return True
 
 
-def last_reported(node_id: str, actor: int) -> dict[str, int]:
+def last_reported_frontiers(node_id: str, actor: int) -> dict[str, int]:
     """Return the frontiers that a member with this disk reported last."""
     row = MemberFrontier.objects.filter(node_id=node_id, actor=actor).first()
     return {} if row is None else dict(row.frontiers)
@@ -197,7 +200,7 @@ def evicted_ids() -> set[str]:
     return {row.node_id for row in open_evictions()}
 
 
-def is_outdated(node_id: str) -> bool:
+def is_evicted_or_removed(node_id: str) -> bool:
     """Return whether events of a node must be refused, because it was evicted or removed."""
     row = cluster_selectors.snapshot().rows.get(node_id)
     has_left = row is not None and row.state == Lifecycle.LEFT
@@ -219,7 +222,7 @@ def is_active_member() -> bool:
     return own.is_member and own.lifecycle == Lifecycle.ACTIVE
 
 
-def skip(actor: int, numbers: Sequence[int], destination: str = "") -> None:
+def record_skipped_events(actor: int, numbers: Sequence[int], destination: str = "") -> None:
     """Tell a member, or all of them, that these events of this node will never be sent."""
     SkippedEvent.objects.bulk_create(
         SkippedEvent(

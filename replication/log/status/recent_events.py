@@ -10,11 +10,11 @@ from rs3gw.common.logs import request_ids
 
 PAGE_ROWS = 50
 # A filter that matches nothing must not read a log of any length.
-LOOKED_THROUGH_ROWS = 100_000
+SCAN_ROWS_MAX = 100_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
+class LogFilter:
     """A filter for changes; "" stands for all.
 
     Attributes:
@@ -53,9 +53,9 @@ class LogPage:
     before: int
 
 
-def read(wanted: Wanted) -> LogPage:
+def read_page(wanted: LogFilter) -> LogPage:
     """Return a page of the log, with a constant number of queries."""
-    rows = list(_rows(wanted).order_by("-pk")[: PAGE_ROWS + 1])
+    rows = list(_filtered_events(wanted).order_by("-pk")[: PAGE_ROWS + 1])
     shown = rows[:PAGE_ROWS]
     failed_states: dict[int, set[str]] = {}
     failed = Delivery.objects.filter(
@@ -70,7 +70,7 @@ def read(wanted: Wanted) -> LogPage:
     return LogPage(changes, shown[-1].pk if len(rows) > PAGE_ROWS else 0)
 
 
-def _rows(wanted: Wanted) -> QuerySet[ReplicationEventRecord]:
+def _filtered_events(wanted: LogFilter) -> QuerySet[ReplicationEventRecord]:
     rows = ReplicationEventRecord.objects.all()
     if wanted.before:
         rows = rows.filter(pk__lt=wanted.before)
@@ -86,7 +86,7 @@ def _rows(wanted: Wanted) -> QuerySet[ReplicationEventRecord]:
         rows = rows.filter(Q(key=given.pop("key")) | Q(event_id__endswith=event_id_end))
     if wanted.is_bounded:
         newest = ReplicationEventRecord.objects.aggregate(newest=Max("pk"))["newest"] or 0
-        rows = rows.filter(pk__gt=newest - LOOKED_THROUGH_ROWS)
+        rows = rows.filter(pk__gt=newest - SCAN_ROWS_MAX)
     return rows.filter(**given)
 
 
@@ -97,7 +97,7 @@ def _state(row: ReplicationEventRecord, failed_states: set[str], cursors: dict[i
     return "waiting" if cursors.get(row.shard, row.position) < row.position else "done"
 
 
-def writers() -> list[str]:
+def recent_origin_nodes() -> list[str]:
     """Return the nodes that wrote the newest part of the log."""
     newest = ReplicationEventRecord.objects.order_by("-pk").values_list("origin_node", flat=True)
     return sorted(set(newest[:1000]))

@@ -8,7 +8,7 @@ from django.db.models import Min
 
 from replication.log import bucket_owners
 from replication.log.status import rule_backlog
-from replication.log.status.rule_backlog import Unsent
+from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
@@ -27,19 +27,19 @@ class MissedTarget:
     waiting_seconds: float
 
 
-def missed() -> list[MissedTarget]:
+def missed_targets() -> list[MissedTarget]:
     """Return the rules that miss their target now, the worst first."""
     wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
     rules = list(wanted.values_list("name", "bucket", "region__name", "rpo_seconds"))
     if not rules:
         return []
     in_log, failed_at = (
-        rule_backlog.of_rules(),
+        rule_backlog.backlog_by_rule(),
         _oldest_failed({bucket for _, bucket, _, _ in rules}),
     )
     late = []
     for name, bucket, region, target in rules:
-        waiting = in_log[name] + Unsent(since=failed_at.get((region, bucket)))
+        waiting = in_log[name] + RuleBacklog(since=failed_at.get((region, bucket)))
         if (seconds := waiting.seconds) > target:
             late.append(MissedTarget(name, target, seconds))
     return sorted(late, key=lambda rule: rule.target_seconds - rule.waiting_seconds)
@@ -63,7 +63,7 @@ def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:
     return dates
 
 
-def strictest() -> dict[str, int]:
+def strictest_by_region() -> dict[str, int]:
     """Return the strictest target of the rules to each region, in seconds."""
     wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
     by_region = wanted.values("region__name").annotate(least=Min("rpo_seconds"))

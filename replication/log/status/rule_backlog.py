@@ -13,31 +13,31 @@ from functools import cache
 from django.conf import settings
 from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Sum, Value, When
 
-from replication.core.rules import OnExit, Rule, by_rank, choose, choose_leaving
+from replication.core.rules import OnExit, Rule, choose_removal_rule, choose_rule, sort_by_priority
 from replication.log import bucket_owners, event_log, region_hooks
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
 
-JUDGED_MAX = 1000
+EVALUATED_EVENTS_MAX = 1000
 SHARED_SETTINGS = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Unsent:
+class RuleBacklog:
     changes: int = 0
     size_bytes: int = 0
     since: datetime | None = None
 
-    def __add__(self, other: "Unsent") -> "Unsent":
+    def __add__(self, other: "RuleBacklog") -> "RuleBacklog":
         since = min(filter(None, (self.since, other.since)), default=None)
-        return Unsent(self.changes + other.changes, self.size_bytes + other.size_bytes, since)
+        return RuleBacklog(self.changes + other.changes, self.size_bytes + other.size_bytes, since)
 
     @property
     def seconds(self) -> float:
         return max(0.0, clock.now() - self.since.timestamp()) if self.since else 0.0
 
 
-class Counter:
+class BacklogCounter:
     """Counts by the rules as they are now, of one bucket or of all."""
 
     def __init__(self, bucket: str = "") -> None:
@@ -45,11 +45,13 @@ class Counter:
         rows = rows.filter(bucket=bucket) if bucket else rows
         self._rows = {row.name: row for row in rows}
         self._ranked: dict[str, list[Rule]] = defaultdict(list)
-        for rule in by_rank(row.to_rule() for row in rows):
+        for rule in sort_by_priority(row.to_rule() for row in rows):
             self._ranked[rule.region].append(rule)
-        self._sharing = () if bucket else region_hooks.with_shared_settings()
+        self._sharing = () if bucket else region_hooks.regions_sharing_settings()
 
-    def by_rule(self, lane: Lane, paused_at: Mapping[str, int] | None = None) -> dict[str, Unsent]:
+    def by_rule(
+        self, lane: Lane, paused_at: Mapping[str, int] | None = None
+    ) -> dict[str, RuleBacklog]:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
         starts = defaultdict(lambda: lane.cursor, paused_at or {})
         position = min([lane.cursor, *starts.values()])
@@ -60,31 +62,33 @@ class Counter:
         ]
         is_shared = None
         if lane.destination in self._sharing:
-            is_shared = region_hooks.shared_events(lane.destination)
+            is_shared = region_hooks.shared_event_filter(lane.destination)
             cases.append(When(bucket="", position__gt=lane.cursor, then=Value(SHARED_SETTINGS)))
         if not cases:
             return {}
         log = ReplicationEventRecord.objects.filter(shard=lane.shard, position__gt=position)
         likely = log.annotate(rule=Case(*cases)).filter(rule__isnull=False)
-        dates = dict(likely.order_by("position").values_list("pk", "created_at")[:JUDGED_MAX])
-        unsent: dict[str, Unsent] = defaultdict(Unsent)
+        dates = dict(
+            likely.order_by("position").values_list("pk", "created_at")[:EVALUATED_EVENTS_MAX]
+        )
+        unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
         for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
             rules = bucket_owners.rules_for(event, ranked)
-            rule = choose(rules, event, own_region=own_region)
-            rule = rule or choose_leaving(rules, event, own_region=own_region)
+            rule = choose_rule(rules, event, own_region=own_region)
+            rule = rule or choose_removal_rule(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS
             if (rule or (is_shared and is_shared(event))) and entry.position > starts[name]:
-                unsent[name] += Unsent(1, event.body_size_bytes, dates[entry.row_id])
-        if len(dates) == JUDGED_MAX:
+                unsent[name] += RuleBacklog(1, event.body_size_bytes, dates[entry.row_id])
+        if len(dates) == EVALUATED_EVENTS_MAX:
             later = likely.filter(position__gt=position).values_list("rule")
             for name, *sums in later.annotate(
                 Count("pk"), Sum("body_size_bytes"), Min("created_at")
             ):
-                unsent[name] += Unsent(*sums)
+                unsent[name] += RuleBacklog(*sums)
         return {name: self._since_rule_began(name, lane, one) for name, one in unsent.items()}
 
-    def _since_rule_began(self, name: str, lane: Lane, unsent: Unsent) -> Unsent:
+    def _since_rule_began(self, name: str, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
         """Count the wait of old objects from when the rule began; an edit hides no outage."""
         row = self._rows.get(name)
         if row is None or unsent.since is None:
@@ -92,7 +96,7 @@ class Counter:
         began = clock.from_ms(row.selects_since_ms)
         if row.revision > 1:
             began = min(began, lane.last_success_at or unsent.since)
-        return Unsent(unsent.changes, unsent.size_bytes, max(unsent.since, began))
+        return RuleBacklog(unsent.changes, unsent.size_bytes, max(unsent.since, began))
 
 
 def _may_select(rule: Rule) -> Q:
@@ -106,7 +110,7 @@ def _may_select(rule: Rule) -> Q:
     return of_bucket & origin & (Q(key="") | objects)
 
 
-def of_rules(bucket: str = "") -> dict[str, Unsent]:
+def backlog_by_rule(bucket: str = "") -> dict[str, RuleBacklog]:
     """Return what each rule has to send from this node, apart from changes that failed before."""
     paused_at: dict[int, dict[str, int]] = defaultdict(dict)
     for lane_id, name, position in RulePause.objects.values_list("lane", "rule__name", "position"):
@@ -114,8 +118,8 @@ def of_rules(bucket: str = "") -> dict[str, Unsent]:
     later = ReplicationEventRecord.objects.filter(
         shard=OuterRef("shard"), position__gt=OuterRef("cursor")
     )
-    counter = cache(Counter)
-    unsent: dict[str, Unsent] = defaultdict(Unsent)
+    counter = cache(BacklogCounter)
+    unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
     for lane in Lane.objects.filter(
         Exists(later) | Q(pk__in=list(paused_at)), destination_kind="region"
     ):

@@ -14,12 +14,12 @@ from typing import Any
 
 from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
 
-from replication.core.failure_causes import OF_ONE_BUCKET
-from replication.core.rules import Rule, by_rank
+from replication.core.failure_causes import PER_BUCKET_CAUSES
+from replication.core.rules import Rule, sort_by_priority
 from replication.log import job_owners
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.status import rule_backlog
-from replication.log.status.rule_backlog import Unsent
+from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
     AppliedActor,
     BucketReplicationConfig,
@@ -80,7 +80,7 @@ class LagSummary:
 
 
 @dataclass(frozen=True, slots=True)
-class _Unread:
+class _UnreadEvents:
     """Events behind a lane's cursor: how many, and the date of the oldest."""
 
     shard: int
@@ -89,7 +89,7 @@ class _Unread:
     oldest_at: datetime | None = None
 
 
-def _unread_by_lane() -> dict[int, _Unread]:
+def _unread_by_lane() -> dict[int, _UnreadEvents]:
     """Return the events behind the cursor of each lane, by its id."""
     shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
     behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
@@ -99,12 +99,12 @@ def _unread_by_lane() -> dict[int, _Unread]:
         oldest_at=Subquery(behind.values("created_at")[:1]),
     ).values_list("pk", "shard", "cursor", "first", "last", "oldest_at")
     return {
-        pk: _Unread(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
+        pk: _UnreadEvents(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
         for pk, shard, cursor, first, last, oldest_at in lanes
     }
 
 
-def _events_to_read(lanes: Iterable[_Unread]) -> int:
+def _events_to_read(lanes: Iterable[_UnreadEvents]) -> int:
     """Return how many events `_unread_bytes` would read."""
     most: dict[int, int] = {}
     for lane in lanes:
@@ -174,7 +174,7 @@ def frontiers() -> dict[int, int]:
     return dict(_applied_numbers() + _own_numbers())
 
 
-def applied() -> dict[int, AppliedRanges]:
+def applied_ranges() -> dict[int, AppliedRanges]:
     """Return the changes of each writer that were applied here, including those behind a gap."""
     by_actor = {
         actor: AppliedRanges(frontier, tuple(map(tuple, islands)))
@@ -196,7 +196,7 @@ def highest_applied() -> dict[int, int]:
 def rules_of(bucket_name: str) -> list[Rule]:
     """Return the rules of a bucket in the order of their priority, disabled ones too."""
     rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name).select_related("region")
-    return by_rank(row.to_rule() for row in rows)
+    return sort_by_priority(row.to_rule() for row in rows)
 
 
 def names_of_former_rules(bucket_name: str) -> frozenset[str]:
@@ -238,18 +238,18 @@ def lanes_overview(
     is_measured = events_read_max is None or events <= events_read_max
     sizes = _unread_bytes() if is_measured and events else {}
     stream_bytes = _bytes_in_streams() if is_measured and events else {}
-    now, counter = clock.utcnow(), cache(rule_backlog.Counter)
+    now, counter = clock.utcnow(), cache(rule_backlog.BacklogCounter)
     statuses = []
     for lane in lanes:
-        unread = behind.get(lane.pk, _Unread(lane.shard, lane.cursor))
+        unread = behind.get(lane.pk, _UnreadEvents(lane.shard, lane.cursor))
         row = deliveries.get(lane.pk, _NO_DELIVERIES)
         unread_bytes = sizes.get((unread.shard, unread.cursor), 0)
-        waiting = Unsent(unread.events, unread_bytes, unread.oldest_at)
+        waiting = RuleBacklog(unread.events, unread_bytes, unread.oldest_at)
         if unread.events and lane.destination_kind == DestinationKind.REGION and not counts_all:
             if is_measured:
-                waiting = sum(counter().by_rule(lane).values(), Unsent())
+                waiting = sum(counter().by_rule(lane).values(), RuleBacklog())
             elif lane.left_out or lane.waiting_since:
-                waiting = Unsent(max(0, unread.events - lane.left_out), 0, lane.waiting_since)
+                waiting = RuleBacklog(max(0, unread.events - lane.left_out), 0, lane.waiting_since)
         size_bytes = lane.waiting_bytes
         if is_measured:
             size_bytes = waiting.size_bytes + stream_bytes.get(lane.pk, 0)
@@ -288,7 +288,7 @@ def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
             parked=Count("pk", filter=Q(state=DeliveryState.PARKED)),
             retrying=Count("pk", filter=Q(state=DeliveryState.RETRY) & ~IS_IN_STREAM),
             # A refused bucket has its own lag, which says nothing about the link.
-            oldest=Min("event_id", filter=~Q(cause__in=OF_ONE_BUCKET)),
+            oldest=Min("event_id", filter=~Q(cause__in=PER_BUCKET_CAUSES)),
             in_streams=Count("pk", filter=IS_IN_STREAM),
             oldest_in_streams=Min("event_id", filter=IS_IN_STREAM),
         )

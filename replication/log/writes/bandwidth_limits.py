@@ -61,9 +61,9 @@ def save_limit(
     except BadLimit as error:
         raise ControlError(str(error)) from None
     value = {"bytes_per_second": bytes_per_second, "schedule": [dict(w) for w in schedule]}
-    lifted_until = _current(scope, name).lifted_until
+    lifted_until = _current_limit(scope, name).lifted_until
     until_ms = int(lifted_until.timestamp() * 1000) if lifted_until else 0
-    return _write(scope, name, value, until_ms, author)
+    return _publish_limit(scope, name, value, until_ms, author)
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
@@ -84,13 +84,13 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
     if not 0 <= seconds <= LIFT_SECONDS_MAX:
         raise ControlError("A limit can be lifted for up to 7 days; 0 seconds applies it again.")
     _check_name(scope, name)
-    limit = _current(scope, name)
+    limit = _current_limit(scope, name)
     value = {"bytes_per_second": limit.bytes_per_second, "schedule": limit.schedule}
     until_ms = clock.now_ms() + int(seconds * 1000) if seconds else 0
-    return _write(scope, name, value, until_ms, author)
+    return _publish_limit(scope, name, value, until_ms, author)
 
 
-def _write(
+def _publish_limit(
     scope: str, name: str, value: dict[str, object], lifted_until_ms: int, author: str
 ) -> BandwidthLimit:
     value |= {"lifted_until_ms": lifted_until_ms, "changed_by": author}
@@ -102,7 +102,7 @@ def _write(
     return BandwidthLimit.objects.get(scope=scope, name=name)
 
 
-def _current(scope: str, name: str) -> BandwidthLimit:
+def _current_limit(scope: str, name: str) -> BandwidthLimit:
     limit = BandwidthLimit.objects.filter(scope=scope, name=name).first()
     return (
         BandwidthLimit()

@@ -14,7 +14,7 @@ from replication.log.core.consistency_levels import (
     DEFAULT,
     BadConsistency,
     Consistency,
-    effective_write,
+    effective_write_mode,
     is_degraded,
     parse,
 )
@@ -29,13 +29,13 @@ logger = logging.getLogger(__name__)
 SETTING = "consistency"
 
 
-def of(bucket: Bucket) -> Consistency:
-    return _of_revision(bucket.pk, bucket.incarnation, bucket.settings_revision)
+def consistency_of(bucket: Bucket) -> Consistency:
+    return _cached_consistency(bucket.pk, bucket.incarnation, bucket.settings_revision)
 
 
 @process_state.resettable
 @lru_cache(maxsize=10_000)
-def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
+def _cached_consistency(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
     bucket = Bucket.objects.filter(pk=pk).first()
     if bucket is None:
         return DEFAULT
@@ -54,9 +54,9 @@ def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
 
 def write_mode(bucket: Bucket) -> ReplicationMode:
     """Return who must confirm a write to a bucket now."""
-    wanted, default = of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
+    wanted, default = consistency_of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
     if wanted.degrade_after_seconds:
-        return effective_write(wanted, default, silences_seconds())
+        return effective_write_mode(wanted, default, downtimes_seconds())
     return wanted.write or default
 
 
@@ -71,12 +71,12 @@ def preflight(bucket: Bucket) -> None:
     write_modes.preflight(write_mode(bucket))
 
 
-def is_confirmed(bucket: Bucket) -> bool:
+def requires_acks(bucket: Bucket) -> bool:
     """Return whether other members confirm writes to a bucket before the writer is answered."""
     return write_mode(bucket) != ReplicationMode.ASYNCHRONOUS
 
 
-def silences_seconds() -> list[float]:
+def downtimes_seconds() -> list[float]:
     """Return for how long each unreachable member has been silent."""
     now = clock.utcnow()
     return [
@@ -88,7 +88,7 @@ def silences_seconds() -> list[float]:
 
 def degraded_buckets() -> list[str]:
     """Return the buckets that take writes although members that must confirm them are down."""
-    silences = silences_seconds()
+    silences = downtimes_seconds()
     if not silences:
         return []
     wanting = Register.objects.filter(
@@ -96,7 +96,7 @@ def degraded_buckets() -> list[str]:
     ).values_list("scope", "value")
     names = []
     for scope, value in wanting:
-        if not is_degraded(_parsed(value), silences):
+        if not is_degraded(_parse_or_default(value), silences):
             continue
         bucket = selectors.find_incarnation(scope.partition(":")[2])
         if bucket is not None and bucket.state in selectors.SERVED_STATES:
@@ -104,7 +104,7 @@ def degraded_buckets() -> list[str]:
     return sorted(set(names))
 
 
-def _parsed(value: object) -> Consistency:
+def _parse_or_default(value: object) -> Consistency:
     try:
         return parse(str(value["text"])) if isinstance(value, dict) else DEFAULT
     except (BadConsistency, KeyError):

@@ -83,7 +83,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
 
     bucket, event = commit.run(change)
     audit_trail.note("bucket", name, None, {"owner": owner})
-    write_modes.complete(event, shard=shard)
+    write_modes.replicate_and_wait(event, shard=shard)
     return bucket
 
 
@@ -107,7 +107,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
             raise BucketNotEmpty
         if bucket.history:
             raise HistoryKept("The bucket keeps its history. An operator must turn that off first.")
-        seen = bucket_state.context_of_delete(bucket)
+        seen = bucket_state.delete_context_for(bucket)
         if seen is None:
             raise BucketStillFilling
         MultipartUpload.objects.filter(bucket=bucket).delete()
@@ -119,23 +119,28 @@ def delete_bucket(*, bucket: Bucket) -> None:
 
     event = commit.run(change)
     audit_trail.note("bucket", bucket.name, {"owner": bucket.owner}, None)
-    write_modes.complete(event, shard=shard, mode=mode)
+    write_modes.replicate_and_wait(event, shard=shard, mode=mode)
 
 
 def get_bucket_setting(bucket: Bucket, name: str) -> str | None:
     """Return the text of a setting as it was put, None if there is none."""
     generations = bucket_state.undeleted_generations(bucket)
     value = registers.read_newest(map(setting_scope, generations), name)
-    return None if value is None or name in _ended_access(generations) else str(value["text"])
+    return (
+        None if value is None or name in _stale_access_settings(generations) else str(value["text"])
+    )
 
 
 def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
     generations = bucket_state.undeleted_generations(bucket)
-    values, ended = registers.read_all(map(setting_scope, generations)), _ended_access(generations)
+    values, ended = (
+        registers.read_all(map(setting_scope, generations)),
+        _stale_access_settings(generations),
+    )
     return {name: str(value["text"]) for name, value in values.items() if name not in ended}
 
 
-def _ended_access(generations: Sequence[Bucket]) -> set[str]:
+def _stale_access_settings(generations: Sequence[Bucket]) -> set[str]:
     """Return the settings of a copy that gave access to a bucket which was deleted since.
 
     A deletion stays in its region. So the copy of a bucket that was created again has several
@@ -184,7 +189,7 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
     if name not in SETTINGS:
         raise ControlError(f"A bucket has no setting {name!r}.")
     if SETTINGS[name].scope is Scope.NODE:
-        commit.run(lambda: registers.write_on_this_node(setting_scope(bucket), name, value, author))
+        commit.run(lambda: registers.write_local(setting_scope(bucket), name, value, author))
         return
     mode = bucket_consistency.write_mode(bucket)
     # A wrong lifecycle rule of a restored region must be removable before its confirmation.
@@ -208,7 +213,7 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
         return event
 
     event = commit.run(change)
-    write_modes.complete(
+    write_modes.replicate_and_wait(
         event,
         shard=shard,
         mode=mode,

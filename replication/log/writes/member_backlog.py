@@ -32,7 +32,7 @@ def default_limits() -> BackpressureLimits:
     )
 
 
-def read() -> Backlog:
+def read_backlog() -> Backlog:
     """Return the backlog of the member that is furthest behind."""
     positions = dict(ClockShard.objects.values_list("shard", "position"))
     lacking: dict[str, int] = {}
@@ -61,5 +61,5 @@ def _age_seconds(shard: int, cursor: int) -> float:
     return max(0.0, (clock.utcnow() - first).total_seconds()) if first else 0.0
 
 
-cached = Expiring(read, REFRESH_SECONDS)
+cached = Expiring(read_backlog, REFRESH_SECONDS)
 current = cached.get

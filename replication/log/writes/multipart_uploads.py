@@ -41,17 +41,17 @@ from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.errors import InvalidPart, NodesMissing, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 
-ENDED_KEPT = timedelta(days=1)
+ENDED_RETENTION = timedelta(days=1)
 STALE_AFTER = timedelta(hours=1)
 MINUTES_PER_HOUR = 60
 Json = dict[str, Any]
 # Until then, the client's request may still wait for other nodes itself.
 CONFIRM_AFTER = timedelta(minutes=1)
-SETTLED_AT_ONCE = 200
+PAGE_ROWS = 200
 
 
 @dataclass(frozen=True, slots=True)
-class Gathered:
+class MergedUpload:
     """An upload as all members know it.
 
     Attributes:
@@ -80,10 +80,13 @@ def describe(upload_id: str) -> UploadDescription | None:
     upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
     if upload is None:
         return None
-    return {"upload": _record(upload), "parts": [_part_record(p) for p in upload.parts.all()]}
+    return {
+        "upload": _upload_record(upload),
+        "parts": [_part_record(p) for p in upload.parts.all()],
+    }
 
 
-def _record(upload: MultipartUpload) -> Json:
+def _upload_record(upload: MultipartUpload) -> Json:
     checksum = (upload.checksum_algorithm, upload.checksum_type)
     # Older nodes do not know newer algorithms, but take parts without one.
     is_new = upload.checksum_algorithm not in (*FIRST_ALGORITHMS, "")
@@ -130,7 +133,7 @@ def describe_all(
     page = selectors.list_uploads(
         bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
     )
-    return {"uploads": [_record(upload) for upload in page]}
+    return {"uploads": [_upload_record(upload) for upload in page]}
 
 
 def _other_members() -> list[NodeInfo]:
@@ -143,7 +146,9 @@ def _routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
     return [node for node in nodes if node.node_id in routable]
 
 
-def _descriptions(nodes: Sequence[NodeInfo], upload_id: str) -> list[UploadDescription | None]:
+def _fetch_descriptions(
+    nodes: Sequence[NodeInfo], upload_id: str
+) -> list[UploadDescription | None]:
     """Return each node's description: {} if it knows nothing, None if it did not answer."""
     replies = call_many(_routable(nodes), READ_UPLOAD.at(upload_id), None)
     unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
@@ -159,13 +164,13 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
     """
     upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
     if upload is None:
-        upload = _adopt(upload_id)
+        upload = _fetch_upload_row(upload_id)
     if upload.bucket_id != bucket.pk or upload.key != key:
         raise NoSuchUpload
     return upload
 
 
-def _adopt(upload_id: str) -> MultipartUpload:
+def _fetch_upload_row(upload_id: str) -> MultipartUpload:
     if uploads.find_ended(upload_id) is not None:
         raise NoSuchUpload
     home = ids.upload_home(upload_id)
@@ -175,7 +180,7 @@ def _adopt(upload_id: str) -> MultipartUpload:
     is_home_down = False
     # Ask the node where it began first, and the others if that one does not answer.
     for nodes in ([n for n in others if n.node_id == home], others):
-        for node, answer in zip(nodes, _descriptions(nodes, upload_id), strict=True):
+        for node, answer in zip(nodes, _fetch_descriptions(nodes, upload_id), strict=True):
             if answer and "ended" in answer:
                 raise NoSuchUpload
             if answer and "upload" in answer:
@@ -208,9 +213,9 @@ def _save_row(record: Json) -> MultipartUpload:
     )
 
 
-def gather_parts(upload_id: str) -> Gathered:
+def gather_parts(upload_id: str) -> MergedUpload:
     """Return an upload as all members that answer know it."""
-    answers = _descriptions(_other_members(), upload_id)
+    answers = _fetch_descriptions(_other_members(), upload_id)
     descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
     parts: dict[int, PartInfo] = {}
     arrived: dict[int, datetime] = {}
@@ -220,7 +225,7 @@ def gather_parts(upload_id: str) -> Gathered:
             if info.number not in arrived or uploaded_at > arrived[info.number]:
                 parts[info.number], arrived[info.number] = info, uploaded_at
     ended = next((answer["ended"] for answer in descriptions if "ended" in answer), None)
-    return Gathered(parts, arrived, None not in answers, ended)
+    return MergedUpload(parts, arrived, None not in answers, ended)
 
 
 def gather_uploads(
@@ -256,7 +261,7 @@ def _unsaved_row(bucket: Bucket, record: Json) -> MultipartUpload:
     )
 
 
-def choose_parts(gathered: Gathered, named: Sequence[tuple[int, str]]) -> tuple[PartInfo, ...]:
+def choose_parts(gathered: MergedUpload, named: Sequence[tuple[int, str]]) -> tuple[PartInfo, ...]:
     """Return the parts that complete an upload.
 
     Raises:
@@ -282,7 +287,9 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
         stored_bytes = sealed_size(part.size_bytes) if is_sealed else part.size_bytes
         if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
-        body = blobs.stage_stored(bodies.open_one(part.sha256, stored_bytes, 0, stored_bytes))
+        body = blobs.stage_stored(
+            bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes)
+        )
         if body.sha256_hex != part.sha256:
             body.discard()
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
@@ -292,7 +299,7 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
 
 
 def _announce_ended(upload_id: str) -> None:
-    """Tell the members that an upload has ended; `settle` tries again where that fails."""
+    """Notify the members that an upload has ended; `replicate_completed_uploads` retries."""
     ended = uploads.find_ended(upload_id)
     if ended is None:
         return
@@ -312,17 +319,17 @@ def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> Non
         commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
 
 
-def drop_stale() -> None:
+def delete_stale_uploads() -> None:
     """Delete old uploads that have ended elsewhere without this node being told."""
     now = clock.utcnow()
-    uploads.forget_ended(before=now - ENDED_KEPT)
+    uploads.forget_ended(before=now - ENDED_RETENTION)
     by_id = {node.node_id: node for node in _other_members()}
     for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
         home = by_id.get(ids.upload_home(upload.upload_id))
         # This runs once a minute and asks for each upload once an hour.
         if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
             continue
-        [answer] = _descriptions([home], upload.upload_id)
+        [answer] = _fetch_descriptions([home], upload.upload_id)
         # A node that does not know its own upload may have lost its disk; then keep what is here.
         if answer and "ended" in answer:
             ended = answer["ended"]
@@ -404,7 +411,7 @@ def _digest(named: Sequence[tuple[int, str]]) -> str:
     return hashlib.sha256(json.dumps([list(part) for part in named]).encode()).hexdigest()
 
 
-def completed_before(
+def previous_completion(
     *, bucket: Bucket, key: str, upload_id: str, parts: Sequence[tuple[int, str]]
 ) -> Mapping[str, Any] | None:
     """Return how an upload was completed with these parts, on any node; None if it was not.
@@ -416,20 +423,22 @@ def completed_before(
     here = uploads.find_ended(upload_id)
     if here is None:
         there = gather_parts(upload_id).ended
-        if there is None or not _is_repeat(there["outcome"], there["result"], bucket, key, parts):
+        if there is None or not _is_same_completion(
+            there["outcome"], there["result"], bucket, key, parts
+        ):
             return None
         if not there.get("is_confirmed", True):
             raise UploadSettling
         return dict(there["result"])
-    if not _is_repeat(here.outcome, here.result, bucket, key, parts):
+    if not _is_same_completion(here.outcome, here.result, bucket, key, parts):
         return None
     if not here.is_confirmed:
-        _confirm(here)
+        _replicate_object(here)
         _announce_ended(upload_id)
     return dict(here.result)
 
 
-def _is_repeat(
+def _is_same_completion(
     outcome: str,
     result: Mapping[str, Any],
     bucket: Bucket,
@@ -441,7 +450,7 @@ def _is_repeat(
     return outcome == UploadOutcome.COMPLETED and ended == (bucket.name, key, _digest(parts))
 
 
-def _confirm(ended: EndedUpload) -> None:
+def _replicate_object(ended: EndedUpload) -> None:
     """Send the object of an upload to the nodes that its write mode asks for.
 
     Raises:
@@ -478,21 +487,21 @@ def abort_upload(*, upload: MultipartUpload) -> None:
     _announce_ended(upload.upload_id)
 
 
-def settle() -> None:
+def replicate_completed_uploads() -> None:
     """Send completed objects to enough nodes, and tell members that were down what has ended."""
     after = 0
-    while pending := uploads.unsettled(after=after, limit=SETTLED_AT_ONCE):
+    while pending := uploads.unsettled(after=after, limit=PAGE_ROWS):
         after = pending[-1].pk
         for ended in pending:
-            if ended.is_confirmed or _is_confirmed_now(ended):
+            if ended.is_confirmed or _retry_replication(ended):
                 _announce_ended(ended.upload_id)
 
 
-def _is_confirmed_now(ended: EndedUpload) -> bool:
+def _retry_replication(ended: EndedUpload) -> bool:
     if ended.ended_at > clock.utcnow() - CONFIRM_AFTER:
         return False
     try:
-        _confirm(ended)
+        _replicate_object(ended)
     except (WriteRefused, WriteIndeterminate):
         return False
     return True

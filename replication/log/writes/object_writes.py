@@ -13,7 +13,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import bodies, bucket_state, event_log, notification_hooks
-from replication.log.entries import attribute_event, entry_event
+from replication.log.entries import attribute_event, event_from_entry
 from replication.log.errors import WritesHeld
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
@@ -50,8 +50,8 @@ from rs3gw.storage.version_attributes import VersionDot
 Condition = Callable[[Entry | None], None]
 Check = Callable[[Bucket], None]
 # Called in the transaction with the bucket as it is then; returns the entry to store, or raises.
-Make = Callable[[Bucket], Entry]
-MakeSome = Callable[[Bucket], Sequence[Entry]]
+EntryFactory = Callable[[Bucket], Entry]
+EntriesFactory = Callable[[Bucket], Sequence[Entry]]
 
 
 def put_object(
@@ -88,7 +88,9 @@ def put_object(
         checksum_type="FULL_OBJECT" if body.checksums else "",
     )
     make = partial(_new_version, entry, condition)
-    return _write(bucket, key, make, inline=body.inline, is_exclusive=condition is not None)
+    return _write_and_replicate(
+        bucket, key, make, inline=body.inline, is_exclusive=condition is not None
+    )
 
 
 def copy_object(
@@ -106,14 +108,14 @@ def copy_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     if source.headers.tier:
-        bodies.fetch_moved(source)
+        bodies.fetch_tiered_bodies(source)
     # The copy is a local write, even if its source was imported.
-    entry = _copy_of(source, _new_entry(bucket, key, replace(headers, imported={})))
+    entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
-    return _write(bucket, key, make, is_exclusive=condition is not None)
+    return _write_and_replicate(bucket, key, make, is_exclusive=condition is not None)
 
 
-def _copy_of(source: Entry, entry: Entry) -> Entry:
+def _with_content_of(source: Entry, entry: Entry) -> Entry:
     return replace(
         entry,
         etag=source.etag,
@@ -125,7 +127,7 @@ def _copy_of(source: Entry, entry: Entry) -> Entry:
     )
 
 
-def decide_object(*, bucket: Bucket, source: Entry, author: str, check: Check) -> Entry:
+def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: Check) -> Entry:
     """End a conflict: write the chosen value of a key again, over all others.
 
     Args:
@@ -142,9 +144,9 @@ def decide_object(*, bucket: Bucket, source: Entry, author: str, check: Check) -
         if source.is_tombstone or source.is_delete_marker:
             entry.is_delete_marker = bool(current.versioning)
             entry.is_tombstone = not current.versioning
-        return _new_version(_copy_of(source, entry), None, current)
+        return _new_version(_with_content_of(source, entry), None, current)
 
-    return _write(bucket, source.key, make)
+    return _write_and_replicate(bucket, source.key, make)
 
 
 def commit_upload(
@@ -162,10 +164,12 @@ def commit_upload(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     make = partial(_new_version, entry, condition)
-    return _write(bucket, entry.key, make, also=end, is_exclusive=condition is not None)
+    return _write_and_replicate(
+        bucket, entry.key, make, also=end, is_exclusive=condition is not None
+    )
 
 
-def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None) -> None:
+def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes | None) -> None:
     """Store versions of one key in one transaction, with the version ids that they have.
 
     Args:
@@ -186,15 +190,17 @@ def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None
             entry.row_id, entry.bucket_id = None, current.id
             entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
             stored = versions.write_entry(entry, stamp=stamp, inline=None if events else inline)
-            events.append(_log(stored, current, shard, position))
+            events.append(_append_to_log(stored, current, shard, position))
         return events
 
     for event in commit.run(change):
-        write_modes.complete(event, shard=shard, mode=bucket_consistency.write_mode(bucket))
+        write_modes.replicate_and_wait(
+            event, shard=shard, mode=bucket_consistency.write_mode(bucket)
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Deleted:
+class DeleteResult:
     """The result of a delete.
 
     Attributes:
@@ -208,14 +214,14 @@ class Deleted:
 
 
 @dataclass(slots=True)
-class Delete:
+class DeleteRequest:
     """One delete; see `delete_object`."""
 
     key: str
     version_id: str | None = None
     condition: Condition | None = None
     imported: Mapping[str, str] | None = None
-    result: Deleted | Rs3gwError | None = None
+    result: DeleteResult | Rs3gwError | None = None
     is_missing: bool = False
 
     def make(self, bucket: Bucket) -> Entry:
@@ -241,11 +247,11 @@ class Delete:
         if self.version_id is None and bucket.versioning:
             entry = _new_version(entry, None, bucket)
             entry.is_delete_marker = True
-            self.result = Deleted(entry.version_id, is_delete_marker=True)
+            self.result = DeleteResult(entry.version_id, is_delete_marker=True)
         else:
             entry.version_id, entry.is_tombstone = self.version_id or NULL_VERSION, True
             was_marker = bool(self.version_id and found and found.is_delete_marker)
-            self.result = Deleted(self.version_id, was_marker)
+            self.result = DeleteResult(self.version_id, was_marker)
         return entry
 
 
@@ -261,7 +267,7 @@ def delete_object(
     condition: Condition | None = None,
     is_exclusive: bool = False,
     imported: Mapping[str, str] | None = None,
-) -> Deleted:
+) -> DeleteResult:
     """Delete a key, or one version of it.
 
     Without a version id, a bucket with versions gets a delete marker. Otherwise a tombstone carries
@@ -281,30 +287,32 @@ def delete_object(
         KeyClaimed: Another conditional write of the key is under way.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    delete = Delete(key, version_id, condition, imported)
+    delete = DeleteRequest(key, version_id, condition, imported)
     is_alone = not cluster_selectors.registered_peers()
 
     def make(current: Bucket) -> Entry:
         entry = delete.make(current)
-        if is_alone and delete.is_missing and _can_skip(current, [delete]):
+        if is_alone and delete.is_missing and _skippable_deletes(current, [delete]):
             raise _NothingToDeleteError
         return entry
 
     with suppress(_NothingToDeleteError):
-        _write(bucket, key, make, is_exclusive=is_exclusive)
-    assert isinstance(delete.result, Deleted)
+        _write_and_replicate(bucket, key, make, is_exclusive=is_exclusive)
+    assert isinstance(delete.result, DeleteResult)
     return delete.result
 
 
-def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
+def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
     """Commit about a hundred deletes together, and wait for the members once.
 
     Each of them gets its `result`, which may be an error. None is exclusive.
     """
     mode = bucket_consistency.write_mode(bucket)
-    by_shard: dict[int, list[Delete]] = defaultdict(list)
-    for delete in () if cluster_selectors.registered_peers() else _can_skip(bucket, deletes):
-        delete.result = Deleted(delete.version_id)
+    by_shard: dict[int, list[DeleteRequest]] = defaultdict(list)
+    for delete in (
+        () if cluster_selectors.registered_peers() else _skippable_deletes(bucket, deletes)
+    ):
+        delete.result = DeleteResult(delete.version_id)
     for delete in deletes:
         if delete.result is None:
             by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
@@ -312,17 +320,17 @@ def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
     for shard, some in by_shard.items():
         for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
             pushed = None if mode == ReplicationMode.ASYNCHRONOUS else write_modes.push(event, mode)
-            sent.append((delete, _Stored(bucket, shard, stored), event, pushed))
+            sent.append((delete, _UnconfirmedWrite(bucket, shard, stored), event, pushed))
     for delete, write, event, pushed in sent:
         try:
-            write_modes.complete(
-                event, shard=write.shard, mode=mode, restamp=write.again, pushed=pushed
+            write_modes.replicate_and_wait(
+                event, shard=write.shard, mode=mode, restamp=write.restamp, pushed=pushed
             )
         except Rs3gwError as error:
             delete.result = error
 
 
-def _can_skip(bucket: Bucket, deletes: Sequence[Delete]) -> list[Delete]:
+def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list[DeleteRequest]:
     """Return the deletes that a lone node need not store, because it does not have their keys."""
     if bucket.versioning:
         return []
@@ -334,8 +342,8 @@ def _can_skip(bucket: Bucket, deletes: Sequence[Delete]) -> list[Delete]:
 
 
 def _store_deletes(
-    bucket: Bucket, shard: int, deletes: Sequence[Delete]
-) -> list[tuple[Delete, Entry, ReplicationEvent]]:
+    bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
+) -> list[tuple[DeleteRequest, Entry, ReplicationEvent]]:
     rows.observe_clock(shard, 0)
     current, done = current_bucket(bucket), []
     for delete in deletes:
@@ -347,7 +355,7 @@ def _store_deletes(
         # A refused delete must not take a number: other nodes would wait for it.
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
-        done.append((delete, stored, _log(stored, current, shard, position)))
+        done.append((delete, stored, _append_to_log(stored, current, shard, position)))
     return done
 
 
@@ -380,10 +388,10 @@ def current_bucket(bucket: Bucket) -> Bucket:
     return current
 
 
-def _write(
+def _write_and_replicate(
     bucket: Bucket,
     key: str,
-    make: Make,
+    make: EntryFactory,
     *,
     inline: bytes | None = None,
     also: Callable[[Entry], None] | None = None,
@@ -408,30 +416,32 @@ def _write(
         stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
         if also is not None:
             also(stored)
-        return stored, _log(stored, current, shard, position)
+        return stored, _append_to_log(stored, current, shard, position)
 
     if mode == ReplicationMode.ASYNCHRONOUS:
-        stored, event = commit.run(change, then=worker_wakeup.ringer(shard))
+        stored, event = commit.run(change, then=worker_wakeup.notify_callback(shard))
         request_ids.note_write(event.actor, event.seq)
         return stored
-    with quorum_reads.claimed(bucket, key) if is_exclusive else nullcontext():
+    with quorum_reads.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change)
-        write = _Stored(bucket, shard, stored)
+        write = _UnconfirmedWrite(bucket, shard, stored)
         # A write that beats one under a claim is concurrent with it, so their order is free.
-        restamp = None if is_exclusive else write.again
-        write_modes.complete(event, shard=shard, inline=inline, mode=mode, restamp=restamp)
+        restamp = None if is_exclusive else write.restamp
+        write_modes.replicate_and_wait(
+            event, shard=shard, inline=inline, mode=mode, restamp=restamp
+        )
     return write.entry
 
 
 @dataclass(slots=True)
-class _Stored:
+class _UnconfirmedWrite:
     """A committed write that the members have not confirmed yet."""
 
     bucket: Bucket
     shard: int
     entry: Entry
 
-    def again(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
+    def restamp(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
         """Store it once more, with a later time than what another node shows instead of it."""
 
         def change() -> tuple[Entry, ReplicationEvent | None]:
@@ -443,17 +453,17 @@ class _Stored:
             stamp, position = rows.take_stamp(self.shard, clock.now_ms())
             entry = replace(self.entry, bucket_id=current.id, row_id=None)
             stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
-            return stored, _log(stored, current, self.shard, position)
+            return stored, _append_to_log(stored, current, self.shard, position)
 
         self.entry, event = commit.run(change)
         return event
 
 
-def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> ReplicationEvent:
+def _append_to_log(stored: Entry, bucket: Bucket, shard: int, position: int) -> ReplicationEvent:
     """Write the event of a stored entry to the log, and return it."""
-    event = entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event = event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     if bucket.state == BucketState.DELETE_CONFLICT:
-        bucket_state.settle(bucket_state.base_name(bucket))
+        bucket_state.recompute_bucket_rows(bucket_state.base_name(bucket))
     # The source of an exact import has sent the notifications of its versions.
     if bucket.notification and MODIFIED_MS not in stored.headers.imported:
         event = notification_hooks.attach(event, bucket)
@@ -510,11 +520,11 @@ def set_attribute(
         event_log.append(event, shard=shard, position=position)
         return changed, event
 
-    def again(newer: Newer, _: object) -> ReplicationEvent:
+    def restamp(newer: Newer, _: object) -> ReplicationEvent:
         return commit.run(lambda: change(newer.hlc))[1]
 
     entry, event = commit.run(change)
-    write_modes.complete(
-        event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=again
+    write_modes.replicate_and_wait(
+        event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=restamp
     )
     return entry

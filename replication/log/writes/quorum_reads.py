@@ -35,7 +35,7 @@ from replication.log.member_endpoints import (
 from replication.log.receiving import backfill
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
-from replication.log.writes.session_tokens import is_met
+from replication.log.writes.session_tokens import is_satisfied
 from rs3gw.common import clock, database, identity, process_state, shared_state
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
@@ -49,11 +49,11 @@ _OF_KEY = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
 )
-_NOTHING = Batch(sender_node="", sender_region="", cluster_id="")
+_EMPTY_BATCH = Batch(sender_node="", sender_region="", cluster_id="")
 CLAIM_SECONDS = 15.0
 CLAIMS_MAX = 100_000
 # Returns whether the answers of these members are enough.
-Enough = Callable[[Collection[str]], bool]
+QuorumCheck = Callable[[Collection[str]], bool]
 
 
 def entries_of(bucket: Bucket, key: str) -> list[Entry]:
@@ -61,7 +61,7 @@ def entries_of(bucket: Bucket, key: str) -> list[Entry]:
     return rows.intact_entries(database.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
 
 
-def state_of(bucket: Bucket, key: str) -> Batch:
+def versions_batch(bucket: Bucket, key: str) -> Batch:
     """Return all versions of a key on this node as a batch, the newest first."""
     return backfill.batch_of(entries_of(bucket, key))
 
@@ -75,27 +75,27 @@ def digest_of(batch: Batch) -> str:
     return hashlib.sha256(json.dumps(sorted(versions), sort_keys=True).encode()).hexdigest()[:32]
 
 
-def answer(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
+def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
     """Answer what this node has of a key; b"" if the asking node has the same."""
-    batch = _NOTHING if bucket is None else state_of(bucket, key)
+    batch = _EMPTY_BATCH if bucket is None else versions_batch(bucket, key)
     return b"" if digest_of(batch) == known_digest else encode_batch(batch)
 
 
-def _decode_answer(data: bytes) -> Batch | None:
+def _decode_key_response(data: bytes) -> Batch | None:
     return decode_batch(data) if data else None
 
 
 # None if the member has the same versions as this node.
-DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_answer)
+DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_key_response)
 
 
-def question_about(bucket: Bucket, key: str) -> KeyRequest:
+def key_request(bucket: Bucket, key: str) -> KeyRequest:
     """Return the request that asks others for a key, unless they have the same as this node."""
-    digest = digest_of(state_of(bucket, key))
+    digest = digest_of(versions_batch(bucket, key))
     return {"bucket": bucket.name, "key": key, "digest": digest}
 
 
-def refresh(bucket: Bucket, key: str, *, is_enough: Enough | None = None) -> None:
+def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None) -> None:
     """Bring this node up to date with what a majority of the members has of a key.
 
     Args:
@@ -108,7 +108,7 @@ def refresh(bucket: Bucket, key: str, *, is_enough: Enough | None = None) -> Non
     is_enough = is_enough or _is_majority
     if is_enough({}):
         return
-    request = question_about(bucket, key)
+    request = key_request(bucket, key)
     answers = call_many(_members(), DIFFERING_VERSIONS, request, until=is_enough).answers
     if not is_enough(answers):
         raise ReadRefused
@@ -117,12 +117,12 @@ def refresh(bucket: Bucket, key: str, *, is_enough: Enough | None = None) -> Non
         return
     for batch in differing.values():
         if batch.events:
-            backfill.join(batch)
+            backfill.merge_entries(batch)
     _read_repair(bucket, key, differing)
 
 
 def _members() -> list[NodeInfo]:
-    return link_breakers.not_skipped(cluster_selectors.registered_peers())
+    return link_breakers.usable_members(cluster_selectors.registered_peers())
 
 
 def _is_majority(answers: Collection[str]) -> bool:
@@ -133,17 +133,17 @@ def _is_majority(answers: Collection[str]) -> bool:
 
 def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> None:
     """Send the asked members what they lack, before anybody reads it here."""
-    batch = state_of(bucket, key)
+    batch = versions_batch(bucket, key)
     digest, data = digest_of(batch), encode_batch(batch)
     lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
-    confirmed = call_many(link_breakers.not_skipped(members), MERGE_KEY, data).answers
+    confirmed = call_many(link_breakers.usable_members(members), MERGE_KEY, data).answers
     if len(confirmed) < len(members):
         raise ReadRefused
 
 
 @contextlib.contextmanager
-def claimed(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
+def lock_key(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
     """Lock a key at a majority of the members, and bring this node up to date with them.
 
     Args:
@@ -158,24 +158,24 @@ def claimed(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
     # Names of buckets cannot contain "@".
     scope = f"{bucket.name}@{purpose}" if purpose else str(bucket.name)
     try:
-        _claim(scope, key, token)
-        refresh(bucket, key)
+        _acquire_claim(scope, key, token)
+        refresh_key(bucket, key)
         yield
     finally:
-        _release(scope, key, token)
+        _release_claim(scope, key, token)
 
 
-def _claim(scope: str, key: str, token: str) -> None:
+def _acquire_claim(scope: str, key: str, token: str) -> None:
     deadline = clock.monotonic() + CLAIM_WAIT_SECONDS_MAX
     rng = random.Random()
     for attempt in range(100):
-        answers = _ask_claim(scope, key, token)
+        answers = _request_claim(scope, key, token)
         electorate = cluster_selectors.electorate()
-        if electorate.is_reached(_granted(answers)):
+        if electorate.is_reached(_granting_nodes(answers)):
             return
         if not electorate.is_reached(answers):
             raise ReadRefused
-        _release(scope, key, token)
+        _release_claim(scope, key, token)
         if clock.monotonic() > deadline:
             break
         # A random pause, so that two nodes with half of the claims each do not collide again.
@@ -183,7 +183,7 @@ def _claim(scope: str, key: str, token: str) -> None:
     raise KeyClaimed
 
 
-def _ask_claim(scope: str, key: str, token: str) -> dict[str, bool]:
+def _request_claim(scope: str, key: str, token: str) -> dict[str, bool]:
     """Ask all members for a claim; return which granted it, this node included."""
     is_granted = claims.grant(scope, key, token, clock.monotonic())
     own = {identity.load().node_id: is_granted}
@@ -192,36 +192,36 @@ def _ask_claim(scope: str, key: str, token: str) -> dict[str, bool]:
         _members(),
         CLAIM_KEY,
         ClaimRequest(bucket=scope, key=key, token=token),
-        until=lambda answers: electorate.is_reached(_granted({**own, **answers})),
+        until=lambda answers: electorate.is_reached(_granting_nodes({**own, **answers})),
     ).answers
     return {**own, **answers}
 
 
-def _granted(answers: Mapping[str, bool]) -> list[str]:
+def _granting_nodes(answers: Mapping[str, bool]) -> list[str]:
     return [node_id for node_id, is_granted in answers.items() if is_granted]
 
 
-def _release(scope: str, key: str, token: str) -> None:
+def _release_claim(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     request = ClaimRequest(bucket=scope, key=key, token=token)
     start_calls(RELEASE_KEY, [(node, request) for node in _members()])
 
 
-def wait_for(token: Mapping[int, int]) -> bool:
+def wait_for_token(token: Mapping[int, int]) -> bool:
     """Wait a moment for the changes of a session token; return whether they are applied here."""
     deadline = clock.monotonic() + TOKEN_WAIT_SECONDS_MAX
-    while not is_met(token, frontiers()):
+    while not is_satisfied(token, frontiers()):
         if clock.monotonic() > deadline:
             return False
         clock.sleep(TOKEN_POLL_SECONDS)
     return True
 
 
-def find_elsewhere(bucket: Bucket, key: str) -> None:
+def refresh_from_all_members(bucket: Bucket, key: str) -> None:
     """Ask every reachable member about a key that this node may not have yet."""
     reachable = [node for node in cluster_selectors.routable() if not node.is_self]
     with contextlib.suppress(ReadRefused, transport.PeerError):
-        refresh(bucket, key, is_enough=lambda answers: len(answers) >= len(reachable))
+        refresh_key(bucket, key, is_enough=lambda answers: len(answers) >= len(reachable))
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,7 +80,7 @@ class PendingWrite:
                 tracker.ack(node_id)
             self._changed.notify_all()
 
-    def consider(self, member_sets: Iterable[frozenset[str]]) -> None:
+    def require_majorities(self, member_sets: Iterable[frozenset[str]]) -> None:
         """Also ask for a majority of each of these sets, which a peer has reported.
 
         The peer may know of a change of the membership that this node does not know yet.
@@ -98,17 +98,17 @@ class PendingWrite:
                     tracker.fail(node_id)
                 self.trackers.append(tracker)
 
-    def take_back(self, joining: Iterable[str]) -> None:
+    def revoke_ack(self, joining: Iterable[str]) -> None:
         """Cancel the confirmations of members with a new disk: the write was on the old one."""
         with self._changed:
             self._with_new_disk.update(joining)
             for node_id in joining:
                 for tracker in self.trackers:
-                    tracker.take_back(node_id)
+                    tracker.revoke_ack(node_id)
             self._confirmed.difference_update(self._with_new_disk)
             self._changed.notify_all()
 
-    def overtake(self, node_id: str, newer: Newer) -> None:
+    def record_newer(self, node_id: str, newer: Newer) -> None:
         """Note that a member has the write but shows something newer."""
         if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
             self.confirm(node_id)
@@ -208,16 +208,18 @@ class PeerPusher:
                 recent_failures.record_failure(self.node_id)
             for write in batch:
                 write.fail(self.node_id)
-            link_breakers.record(link_breakers.of_member(self.node_id), outcome, str(error))
+            link_breakers.record_outcome(
+                link_breakers.member_key(self.node_id), outcome, str(error)
+            )
         else:
-            link_breakers.record(link_breakers.of_member(self.node_id), Outcome.OK)
+            link_breakers.record_outcome(link_breakers.member_key(self.node_id), Outcome.OK)
 
     def _send(self, batch: list[PendingWrite]) -> None:
         if link_breakers.is_skipped(self.node_id):
-            raise link_breakers.NotTried(f"{self.node_id} failed a moment ago.")
+            raise link_breakers.RequestNotSent(f"{self.node_id} failed a moment ago.")
         node = cluster_selectors.member(self.node_id)
         if node is None:
-            raise link_breakers.NotTried(f"{self.node_id} is no longer a member.")
+            raise link_breakers.RequestNotSent(f"{self.node_id} is no longer a member.")
         client = cluster_transport.client(node)
         started = clock.monotonic()
         # The writes belong to several requests, so the batch gets an id of its own.
@@ -232,15 +234,15 @@ class PeerPusher:
         by_dot = {(result.actor, result.seq): result for result in answer.results}
         confirmed: list[ReplicationEvent] = []
         for write in batch:
-            write.consider(member_sets)
-            write.take_back(joining)
+            write.require_majorities(member_sets)
+            write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
             if result is None or result.code not in CONFIRMED_CODES:
                 write.fail(self.node_id)
                 continue
             confirmed.append(write.event)
             if result.newer is not None:
-                write.overtake(self.node_id, result.newer)
+                write.record_newer(self.node_id, result.newer)
             else:
                 write.confirm(self.node_id)
         deliveries.log_batch(

@@ -7,7 +7,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import event_log, registers
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes import write_modes
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs import request_ids
@@ -25,7 +25,7 @@ def put_register(
     *, scope: str, name: str, value: registers.Value, author: str = ""
 ) -> ReplicationEvent:
     """Set a register here at once, and return the event that sets it on the other nodes."""
-    write_modes.require_open()
+    write_modes.require_writable()
     kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
 
     def change() -> ReplicationEvent:
@@ -38,7 +38,7 @@ def put_register(
 
     event = commit.run(change)
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.
-    doorbell.ring(CONTROL_SHARD)
+    notifier.notify(CONTROL_SHARD)
     return event
 
 

@@ -16,7 +16,7 @@ class MalformedToken(ValueError):
     """The text is not a session token."""
 
 
-def is_met(token: Mapping[int, int], frontiers: Mapping[int, int]) -> bool:
+def is_satisfied(token: Mapping[int, int], frontiers: Mapping[int, int]) -> bool:
     """Return whether a node with these frontiers has applied the changes of a token."""
     return all(frontiers.get(actor, 0) >= seq for actor, seq in token.items())
 

@@ -12,12 +12,12 @@ from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.bodies import is_inline
-from replication.log.body_holders import taker_ids
+from replication.log.body_holders import write_target_ids
 from replication.log.core.consistency_levels import AckTracker, acks_needed
 from replication.log.entries import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
@@ -51,7 +51,7 @@ def needed_acks(mode: ReplicationMode) -> int:
     return acks_needed(mode, cluster_selectors.quorum_size())
 
 
-def require_open() -> None:
+def require_writable() -> None:
     """Refuse changes on a node that was removed or has just started.
 
     Raises:
@@ -102,7 +102,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
         )
 
 
-def complete(
+def replicate_and_wait(
     event: ReplicationEvent,
     *,
     shard: int,
@@ -130,7 +130,7 @@ def complete(
     request_ids.note_write(event.actor, event.seq)
     waits = mode != ReplicationMode.ASYNCHRONOUS
     if not waits or not cluster_selectors.registered_peers():
-        doorbell.ring(shard)
+        notifier.notify(shard)
         if waits and (needed := needed_acks(mode)) > 1:
             raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
@@ -151,8 +151,8 @@ def complete(
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
     # time from writers.
-    lagging = any(not link_breakers.is_avoided(node_id) for node_id in write.failed_members)
-    doorbell.ring(shard, regions_only=not lagging)
+    lagging = any(not link_breakers.is_breaker_open(node_id) for node_id in write.failed_members)
+    notifier.notify(shard, regions_only=not lagging)
     if outcome != "reached":
         # Enough members may have the entry, but too few a copy of a large body.
         short = next((one for one in write.trackers if one.state != "reached"), write.trackers[0])
@@ -169,11 +169,11 @@ def push(
     former_dots: Collection[Dot] = (),
     can_be_overtaken: bool = True,
 ) -> PendingWrite:
-    """Send a committed event to the members without waiting; `complete` waits for them."""
+    """Send a committed event to the members without waiting; `replicate_and_wait` waits."""
     own = identity.load().node_id
     peers = [node.node_id for node in cluster_selectors.registered_peers()]
     trackers = [AckTracker(needed=needed_acks(mode), members=[own, *peers])]
-    takers = _body_takers(event)
+    takers = _body_targets(event)
     write = PendingWrite(
         event,
         inline,
@@ -185,7 +185,7 @@ def push(
         counts_majorities=mode == ReplicationMode.QUORUM,
     )
     write.confirm(own)
-    write.consider([members for members, _ in cluster_selectors.electorate().sets()[1:]])
+    write.require_majorities([members for members, _ in cluster_selectors.electorate().sets()[1:]])
     pusher.push(write, peers)
     return write
 
@@ -205,10 +205,10 @@ def wait_for_members(event: ReplicationEvent) -> None:
         write.wait(max(0.0, deadline - clock.monotonic()))
 
 
-def _body_takers(event: ReplicationEvent) -> dict[str, list[str]]:
+def _body_targets(event: ReplicationEvent) -> dict[str, list[str]]:
     large = [sha256 for sha256, size_bytes in event_bodies(event) if not is_inline(size_bytes)]
     reachable = _reachable() if large else set()
-    return {sha256: taker_ids(sha256, reachable) for sha256 in large}
+    return {sha256: write_target_ids(sha256, reachable) for sha256 in large}
 
 
 def _body_tracker(takers: list[str], mode: ReplicationMode) -> AckTracker:
@@ -248,7 +248,7 @@ class ReplicationEngine:
                 "what is stored."
             )
         preflight(self.config.replication_mode)
-        complete(stored.event, shard=stored.shard, mode=self.config.replication_mode)
+        replicate_and_wait(stored.event, shard=stored.shard, mode=self.config.replication_mode)
         return stored.event
 
     def get_stats(self) -> EngineStats:

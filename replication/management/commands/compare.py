@@ -6,9 +6,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
-from replication.management.commands.jobs import as_json, follow
+from replication.management.commands.jobs import as_json, wait_for_job
 from replication.models import Comparison, CopyJob, CopyKind, JobState
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock
@@ -40,11 +40,11 @@ class Command(ReportCommand):
             raise CommandError("Give --repair or --dry-run, not both.")
         if options["peer"] and options["region"]:
             raise CommandError("Give --peer or --region, not both.")
-        compare = self._with_region if options["region"] else self._with_peers
+        compare = self._compare_with_region if options["region"] else self._compare_with_peers
         if not compare(options):
             raise SystemExit(1)
 
-    def _with_peers(self, options: dict[str, Any]) -> bool:
+    def _compare_with_peers(self, options: dict[str, Any]) -> bool:
         """Compare with other nodes; return whether no difference is left."""
         runs = comparison_jobs.start(
             peer=options["peer"],
@@ -53,22 +53,22 @@ class Command(ReportCommand):
             author=AUTHOR,
         )
         for run in runs:
-            turns.work_on(run)
+            turns.run_turn(run)
             # The worker may have been faster.
-            follow(run)
+            wait_for_job(run)
         self.show([_as_json(run) for run in runs], _peer_lines(runs))
         return all(run.is_clean for run in runs)
 
-    def _with_region(self, options: dict[str, Any]) -> bool:
+    def _compare_with_region(self, options: dict[str, Any]) -> bool:
         """Compare with another region; return whether no difference is left."""
-        order = Order(
+        order = JobSpec(
             kind=CopyKind.VERIFY,
             region=options["region"],
             bucket=options["bucket"],
             is_dry_run=not options["repair"],
         )
         job = controls.start(order, "rs3gw compare", author=AUTHOR)
-        follow(job)
+        wait_for_job(job)
         self.show(as_json(job), _region_lines(job))
         return job.state == JobState.DONE and not job.left
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
@@ -83,7 +83,7 @@ def _start(options: dict[str, Any]) -> Job:
     )
     if not form.is_valid():
         raise CommandError(" ".join(f"{name}: {why[0]}" for name, why in form.errors.items()))
-    return controls.start(Order(**form.validated_data), "asked for", author=AUTHOR)
+    return controls.start(JobSpec(**form.validated_data), "asked for", author=AUTHOR)
 
 
 def _jobs() -> list[Job]:
@@ -121,7 +121,7 @@ def _cells(job: Job) -> tuple[str, ...]:
     )
 
 
-def follow(job: Job) -> None:
+def wait_for_job(job: Job) -> None:
     """Wait until a job stops waiting or running; raise `CommandError` if it stalls."""
     last_done, deadline = -1, 0.0
     while job.state in (JobState.WAITING, JobState.RUNNING):

@@ -37,11 +37,14 @@ class Command(ReportCommand):
             lasts_seconds=options["minutes"] * 60,
         )
         outages = [result.region] if result.region.nodes else result.weakest
-        lines = [*map(_nodes_sentence, outages), *map(_region_sentence, result.regions)]
+        lines = [
+            *map(_describe_node_outage, outages),
+            *map(_describe_region_outage, result.regions),
+        ]
         self.show(asdict(result), lines)
 
 
-def _nodes_sentence(outage: Outage) -> str:
+def _describe_node_outage(outage: Outage) -> str:
     parts = [f"Without {', '.join(outage.nodes)}:"]
     if not outage.has_majority:
         parts.append("there is no majority.")
@@ -59,7 +62,7 @@ def _nodes_sentence(outage: Outage) -> str:
     return " ".join(parts) if len(parts) > 1 else f"{parts[0]} nothing stops, nothing is missing."
 
 
-def _region_sentence(region: RegionOutage) -> str:
+def _describe_region_outage(region: RegionOutage) -> str:
     missing = f"{format_duration(region.missing_seconds)}, {format_bytes(region.missing_bytes)}"
     catch_up = region.catch_up_seconds
     after = (

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.log.body_holders import current
+from replication.log.body_holders import current_plan
 from replication.log.core.body_placement import Load, Plan
 from replication.models import JobKind
 from replication.repair.healing import body_health, healing_jobs
@@ -37,7 +37,7 @@ class Command(ReportCommand):
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
         preview = body_health.preview(_plan(options))
         if not options["dry_run"]:
-            healing_jobs.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
+            healing_jobs.start_walk(JobKind.AUDIT, "rs3gw rebalance", current_plan())
         self.show(asdict(preview), _lines(preview))
         if not options["dry_run"]:
             self.progress("\nThe worker will now check the placement of all objects.")
@@ -46,14 +46,15 @@ class Command(ReportCommand):
 def _lines(preview: Preview) -> Iterator[str]:
     for node_id, load in preview.before.items():
         after = preview.after.get(node_id)
-        yield f"{node_id}: {_amount(load)}; afterwards {_amount(after) if after else 'gone'}"
+        afterwards = _format_load(after) if after else "gone"
+        yield f"{node_id}: {_format_load(load)}; afterwards {afterwards}"
     for move in preview.moves:
-        yield f"{move.giver} to {move.taker}: {_amount(move.load)}"
+        yield f"{move.giver} to {move.taker}: {_format_load(move.load)}"
     yield f"{format_bytes(sum(move.load.size_bytes for move in preview.moves))} to move in total."
     yield from preview.violations
 
 
-def _amount(load: Load) -> str:
+def _format_load(load: Load) -> str:
     return f"{load.bodies} bodies, {format_bytes(load.size_bytes)}"
 
 

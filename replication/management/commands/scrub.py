@@ -59,12 +59,12 @@ class Command(ReportCommand):
         if job.state == JobState.PAUSED:
             controls.resume(job, author="rs3gw scrub")
         if options["now"]:
-            _finish(job)
+            _run_to_completion(job)
         job.refresh_from_db()
-        self.show({"id": job.pk, **model_to_dict(job, fields=JSON_FIELDS)}, [_sentence(job)])
+        self.show({"id": job.pk, **model_to_dict(job, fields=JSON_FIELDS)}, [_summary(job)])
 
 
-def _finish(job: HealingJob) -> None:
+def _run_to_completion(job: HealingJob) -> None:
     while job.state == JobState.RUNNING:
         turn = Turn.take(job)
         if turn is None:
@@ -75,7 +75,7 @@ def _finish(job: HealingJob) -> None:
             turn.release()
 
 
-def _sentence(job: HealingJob) -> str:
+def _summary(job: HealingJob) -> str:
     return (
         f"scrub {job.pk} is {job.get_state_display().lower()}: {job.done_bodies} of "
         f"{job.total_bodies} files read ({format_bytes(job.done_bytes)}), "

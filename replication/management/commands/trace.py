@@ -28,7 +28,7 @@ class Command(ReportCommand):
 def _lines(result: Mapping[str, Any]) -> Iterator[str]:
     yield result["verdict"]
     for place in [*result["members"], *result["regions"]]:
-        yield f"  {place['name']}: {place['problem'] or _served(place['served'])}"
+        yield f"  {place['name']}: {place['problem'] or _format_version(place['served'])}"
     for event in result["events"][-1:]:
         kind = event["kind"].replace("_", " ")
         request = event.get("request_id") or "not known"
@@ -39,7 +39,7 @@ def _lines(result: Mapping[str, Any]) -> Iterator[str]:
         yield f"  rule {rule['rule']} to {rule['region']} {verb}{reason}"
 
 
-def _served(served: Mapping[str, Any] | None) -> str:
+def _format_version(served: Mapping[str, Any] | None) -> str:
     if served is None:
         return "nothing"
     kind = served["kind"].replace("_", " ")

@@ -17,7 +17,7 @@ from replication.log.errors import ControlError, StaleEdit
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, write_modes
 from replication.log.writes.bucket_writes import delete_bucket_setting, put_bucket_setting
-from replication.log.writes.object_writes import copy_object, decide_object
+from replication.log.writes.object_writes import copy_object, write_conflict_winner
 from replication.log.writes.quorum_reads import entries_of
 from replication.regions.conflicts.core import (
     Line,
@@ -101,7 +101,7 @@ def get_rollout(bucket: Bucket) -> Rollout:
     """Ask the members of the region by which strategy they decide the conflicts of a bucket."""
     members = cluster_selectors.registered_peers()
     query = StrategyQuery(bucket=str(bucket.incarnation))
-    strategies = call_many(link_breakers.not_skipped(members), STRATEGY, query).answers
+    strategies = call_many(link_breakers.usable_members(members), STRATEGY, query).answers
     strategies[identity.load().node_id] = bucket.resolution_in_force
     names = sorted({node.node_id for node in members} | strategies.keys())
     done = tuple(name for name in names if strategies.get(name) == bucket.resolution)
@@ -194,7 +194,7 @@ def keep_value(
             raise StaleEdit
 
     source = _without_source_description(entry)
-    return decide_object(bucket=bucket, source=source, author=author, check=check)
+    return write_conflict_winner(bucket=bucket, source=source, author=author, check=check)
 
 
 def is_delete(entry: Entry) -> bool:
@@ -227,7 +227,7 @@ def _require_bodies(entry: Entry) -> None:
     """Raise when no reachable node has the bytes of a value."""
     for sha256, size_bytes in entry.bodies():
         if not bodies.has_body(sha256):
-            next(bodies.open_one(sha256, size_bytes, 0, min(1, size_bytes)), b"")
+            next(bodies.read_body_range(sha256, size_bytes, 0, min(1, size_bytes)), b"")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

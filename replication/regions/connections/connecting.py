@@ -14,7 +14,7 @@ from django.conf import settings
 from cluster import transport as cluster_transport
 from cluster.rpc import call, call_with_headers
 from cluster.rpc.membership_endpoints import PING
-from replication.core.rules import by_rank
+from replication.core.rules import sort_by_priority
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
 from replication.regions import pairing_keys
@@ -42,7 +42,7 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
     """Test a region and save the result; takes up to a few minutes, and removes its objects."""
     if region.kind == RegionKind.S3:
         rows = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
-        rules = by_rank(row.to_rule() for row in rows.select_related("region"))
+        rules = sort_by_priority(row.to_rule() for row in rows.select_related("region"))
         buckets = list(dict.fromkeys(rule.target_bucket for rule in rules))
         checks = _check_s3(region, buckets[:BUCKETS_MAX])
     else:
@@ -51,7 +51,7 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
             checks += destination_checks.of_region(region.name)
     test = _save_test(region, [check.to_json() for check in checks], author=author)
     if verdict_of(test) is not Verdict.FAILED:
-        link_breakers.probe_soon(link_breakers.of_region(region.name))
+        link_breakers.probe_soon(link_breakers.region_key(region.name))
     return test
 
 

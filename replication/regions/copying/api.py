@@ -3,7 +3,7 @@
 from rest_framework import mixins, serializers
 from rest_framework.request import Request
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.jobs.api import JobViewSet
 from replication.jobs.turns import kinds
@@ -104,4 +104,4 @@ class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
     def create(self, request: Request, data: Data) -> CopyJob:
         """Start a job, such as copying a bucket or comparing it with its copy."""
         author = request.user.get_username()
-        return controls.start(Order(**data), "asked for", author=author)
+        return controls.start(JobSpec(**data), "asked for", author=author)

@@ -15,11 +15,11 @@ from cluster import selectors as cluster_selectors
 from replication.core import failure_causes
 from replication.core.digest import Cause, Difference
 from replication.core.events import REFILLS
-from replication.core.rules import by_rank
+from replication.core.rules import sort_by_priority
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK
-from replication.log.senders import Original, Parcel, Sender
+from replication.log.senders import Original, OutgoingEvent, Sender
 from replication.log.status.selectors import frontiers
 from replication.models import (
     BucketReplicationConfig,
@@ -117,7 +117,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
 
 def _selections(job: CopyJob) -> Iterator[Selection]:
     rows = BucketReplicationConfig.in_effect.filter(region__name=job.region, is_enabled=True)
-    ranked = by_rank(rule.to_rule() for rule in rows.select_related("region"))
+    ranked = sort_by_priority(rule.to_rule() for rule in rows.select_related("region"))
     remote = local_versions.remote_writers()
     for name in sorted({rule.bucket for rule in ranked}):
         bucket = selectors.find_bucket(name)
@@ -188,7 +188,7 @@ def _refills(job: CopyJob) -> bool:
 
 def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
     """Return whether a key differs only since the copy refuses to end a lock or lose a version."""
-    cause, _ = failure_causes.read(failed.get(difference.key, ""))
+    cause, _ = failure_causes.parse_refusal(failed.get(difference.key, ""))
     lacks_bytes = any(item.kind == "live" for item in difference.only_here)
     return cause is failure_causes.Cause.LOCKED and not lacks_bytes
 
@@ -265,6 +265,6 @@ def _repair(
     return repaired + copy_removal.delete_again(selection, items), failed
 
 
-def _refilling(parcel: Parcel) -> Parcel:
+def _refilling(parcel: OutgoingEvent) -> OutgoingEvent:
     event = replace(parcel.event, payload={**parcel.event.payload, REFILLS: True})
     return replace(parcel, entry=replace(parcel.entry, event=event))

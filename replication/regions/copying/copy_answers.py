@@ -149,7 +149,7 @@ def _page(bucket: Bucket, span: Span, asker: _Asker, items: Sequence[Item]) -> P
 def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
     """Return what was deleted with a copy; comparisons miss it once the bucket is made again."""
     present = selectors.find_bucket(name)
-    place = bucket_state.known_place(incarnation) if incarnation else None
+    place = bucket_state.find_known_bucket(incarnation) if incarnation else None
     if place is None or present not in (None, place.bucket):
         return NOTHING_SEEN
     return NOTHING_SEEN if place.bucket.state == BucketState.LIVE else place.seen

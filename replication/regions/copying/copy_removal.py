@@ -18,13 +18,13 @@ from django.conf import settings
 from replication.core.digest import Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
-from replication.core.rules import OnExit, Rule, by_rank, decided_hlc
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnExit, Rule, last_selection_change_hlc, sort_by_priority
 from replication.jobs.controls import start
 from replication.jobs.turns import Turn
 from replication.log import entries, event_log
-from replication.log.senders import Parcel, Sender
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.senders import OutgoingEvent, Sender
+from replication.log.sending.worker_wakeup import notifier
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -60,7 +60,7 @@ def delete_again(selection: Selection, items: Sequence[Item]) -> int:
     replicated = [item for item in items if replicates_delete(selection, item)]
     shards = commit.run(lambda: [_delete(selection.bucket, item) for item in replicated])
     for shard in {shard for shard in shards if shard is not None}:
-        doorbell.ring(shard)
+        notifier.notify(shard)
     return len({item.key for item in replicated})
 
 
@@ -97,7 +97,7 @@ def _delete(bucket: Bucket, item: Item) -> int | None:
     )
     seen = VectorClock({item.actor: item.seq})
     stored = write_entry(entry, stamp=stamp, inline=None, seen=seen)
-    event = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(event, shard=shard, position=position)
     return shard
 
@@ -122,7 +122,7 @@ def snapshot(rule: Rule) -> dict[str, object]:
 
 def former_rules(job: CopyJob) -> list[Rule]:
     """Return the rules whose copies a job removes, as they were before the edit."""
-    return by_rank(
+    return sort_by_priority(
         replace(
             Rule.from_json(str(value["name"]), value),
             since_hlc=int(value["since_hlc"]),
@@ -184,10 +184,10 @@ def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
             for former in copies.former
         )
         if has_moved and rule.name == job.rule and rule.is_enabled:
-            order = Order(
+            order = JobSpec(
                 kind=CopyKind.BACKFILL, region=job.region, bucket=job.bucket, rule=rule.name
             )
-            start(order, "the rule's destination has changed", is_anew=True)
+            start(order, "the rule's destination has changed", restart=True)
 
 
 def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
@@ -196,13 +196,13 @@ def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
     return _Copies(
         bucket=bucket,
         former=[replace(rule, is_enabled=True) for rule in former_rules(job)],
-        ranked=by_rank(rule.to_rule() for rule in rules.select_related("region")),
+        ranked=sort_by_priority(rule.to_rule() for rule in rules.select_related("region")),
         shows_newest=region.kind == RegionKind.S3,
         remote=local_versions.remote_writers(),
     )
 
 
-def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
+def _withdrawals(copies: _Copies, page: Page) -> Iterator[OutgoingEvent]:
     """Yield the events that withdraw the copies of a page."""
     for _, of_key in groupby(page.entries, lambda entry: entry.key):
         versions = [entry for entry in of_key if not entry.is_tombstone]
@@ -214,8 +214,10 @@ def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
         for entry, rule in withdrawn:
             hides_older = entry.is_latest and len(withdrawn) < len(versions)
             changes = page.changes.get((entry.actor, entry.seq), ())
-            decided = decided_hlc([*copies.ranked, *copies.former], tagged_hlc(changes))
-            event = entries.entry_event(
+            decided = last_selection_change_hlc(
+                [*copies.ranked, *copies.former], tagged_hlc(changes)
+            )
+            event = entries.event_from_entry(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
             event = withdrawal(event, decided, hides_older=hides_older)
@@ -224,7 +226,9 @@ def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
 
 def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
     """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
-    event = entries.entry_event(entry, copies.bucket, origin_region=copies.region_of(entry.actor))
+    event = entries.event_from_entry(
+        entry, copies.bucket, origin_region=copies.region_of(entry.actor)
+    )
     return choose_former(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
 
 

@@ -9,14 +9,14 @@ from django.db.models import F
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.transport import PeerError
-from replication.core.job_state import Order, worker_of
+from replication.core.job_state import JobSpec, assigned_node
 from replication.jobs.controls import start
-from replication.jobs.turns import Turn, work_on_all
+from replication.jobs.turns import Turn, run_jobs
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import ControlError
 from replication.log.senders import Sender
 from replication.log.sending import link_breakers
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import member_progress
 from replication.models import (
     BucketReplicationConfig,
@@ -52,7 +52,7 @@ def work() -> bool:
 def _run_own_jobs() -> bool:
     running = CopyJob.objects.filter(state=JobState.RUNNING)
     waiting_longest = running.order_by(F("worked_at").asc(nulls_first=True), "name")
-    return work_on_all(job for job in waiting_longest if is_ours(job.name, job.node))
+    return run_jobs(job for job in waiting_longest if is_ours(job.name, job.node))
 
 
 def has_work() -> bool:
@@ -75,7 +75,7 @@ def is_ours(name: str, last: str = "") -> bool:
     alive = {
         node.node_id for node in cluster_selectors.routable() if node.lifecycle == Lifecycle.ACTIVE
     }
-    return worker_of(name, alive | {node_id}, last) == node_id
+    return assigned_node(name, alive | {node_id}, last) == node_id
 
 
 def begin_shared_rules() -> None:
@@ -84,12 +84,12 @@ def begin_shared_rules() -> None:
     rules = rules.exclude(saved_in__in=["", settings.RS3GW_REGION]).select_related("region")
     for rule in rules:
         since = clock.from_ms(rule.selects_since_ms)
-        order = Order(
+        order = JobSpec(
             kind=CopyKind.BACKFILL, region=rule.region.name, bucket=rule.bucket, rule=rule.name
         )
         is_done = CopyJob.objects.filter(name=order.name, started_at__gte=since).exists()
         if not is_done and since <= clock.utcnow() and is_ours(order.name):
-            start(order, f"the rule was saved in {rule.saved_in}", is_anew=True)
+            start(order, f"the rule was saved in {rule.saved_in}", restart=True)
 
 
 def begin_comparisons() -> None:
@@ -102,7 +102,7 @@ def begin_comparisons() -> None:
     copying = CopyJob.objects.filter(state=JobState.RUNNING).exclude(kind=CopyKind.LEAVE)
     busy = copying.values_list("region", flat=True)
     for name in sorted(set(rules.values_list("region__name", flat=True)) - set(busy)):
-        order = Order(kind=CopyKind.VERIFY, region=name)
+        order = JobSpec(kind=CopyKind.VERIFY, region=name)
         last = CopyJob.objects.filter(name=order.name).first()
         if last is not None:
             age_seconds = (clock.utcnow() - last.started_at).total_seconds()
@@ -141,16 +141,16 @@ def _is_reachable(name: str) -> bool:
 
 def resync(name: str, *, author: str) -> CopyJob:
     """Start to copy what a region missed, and resume this node's lanes to it."""
-    order = Order(kind=CopyKind.RESYNC, region=name)
-    job = start(order, "more changes were waiting than the log keeps", author=author, is_anew=True)
+    order = JobSpec(kind=CopyKind.RESYNC, region=name)
+    job = start(order, "more changes were waiting than the log keeps", author=author, restart=True)
     lanes = Lane.objects.filter(
         destination_kind=DestinationKind.REGION, destination=name, state=LaneState.RESYNC
     )
     shards = set(lanes.values_list("shard", flat=True))
     lanes.update(state=LaneState.RUNNING, next_attempt_at=None, attempts=0)
-    link_breakers.probe_soon(link_breakers.of_region(name))
+    link_breakers.probe_soon(link_breakers.region_key(name))
     for shard in shards:
-        doorbell.ring(shard)
+        notifier.notify(shard)
     return job
 
 
@@ -162,7 +162,7 @@ def with_connection(
     def connected(turn: Turn[CopyJob]) -> None:
         name = turn.job.region
         route = region_routes.region_route(name, copy_removal.former_rules(turn.job))
-        link = link_breakers.of_region(name)
+        link = link_breakers.region_key(name)
         if route is None:
             turn.set_error(f"The region {name} is switched off.")
             return
@@ -175,17 +175,17 @@ def with_connection(
             sender = route.connect()
             if permission is Permission.PROBE:
                 sender.ping()
-            link_breakers.record(link, Outcome.OK)
+            link_breakers.record_outcome(link, Outcome.OK)
             turn.set_error("")
             work(turn, sender)
         except PeerError as error:
-            link_breakers.record(link, link_breakers.outcome_of(error), error.message)
+            link_breakers.record_outcome(link, link_breakers.outcome_of(error), error.message)
             raise
 
     return connected
 
 
-def require_rule(order: Order) -> None:
+def require_rule(order: JobSpec) -> None:
     if not order.region:
         raise ControlError("Name the remote region.")
     if order.kind == CopyKind.BACKFILL and not order.rule:

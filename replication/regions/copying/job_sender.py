@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from replication.core.failure_causes import Cause, explain, read, reason_text
+from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
 from replication.log.core.batch_results import DELIVERED_CODES, plan_transfer
 from replication.log.core.envelope import ItemResult
 from replication.log.entries import OBJECT_KINDS
-from replication.log.senders import Parcel, Sender
+from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending import throttling
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
 from replication.regions.copying import resending
@@ -33,7 +33,7 @@ class _JobFlow(throttling.Flow):
         return False
 
 
-def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict[str, str]:
+def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[OutgoingEvent]) -> dict[str, str]:
     """Send events in order; return the results of the refused ones, by key.
 
     Raises:
@@ -45,7 +45,7 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
     for attempt in range(1, ATTEMPTS + 1):
         if attempt > 1 and waiting:
             clock.sleep(RETRY_SECONDS)
-        again: list[Parcel] = []
+        again: list[OutgoingEvent] = []
         for batch in _batches(waiting):
             for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
                 key = parcel.event.key
@@ -65,17 +65,17 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
         key, answer = next(iter(failed.items()))
         turn.set_error(
             f"The destination refused {len(failed)} of the changes, such as {key or 'a setting'}: "
-            f"{explain(*read(answer))}"
+            f"{explain(*parse_refusal(answer))}"
         )
     return failed
 
 
 def _is_bucket_refused(
-    turn: Turn[CopyJob], batch: Sequence[Parcel], failed: Mapping[str, str]
+    turn: Turn[CopyJob], batch: Sequence[OutgoingEvent], failed: Mapping[str, str]
 ) -> bool:
     """Return whether the region refuses the whole bucket of a batch, and say so on the job."""
     last = batch[-1]
-    cause, message = read(failed.get(last.event.key, ""))
+    cause, message = parse_refusal(failed.get(last.event.key, ""))
     if cause is not Cause.NOT_ALLOWED or last.rule is None or turn.job.kind not in _WALKING_KINDS:
         return False
     reason = resending.refusal_of(last.rule, refused_with=message or str(cause))
@@ -84,7 +84,7 @@ def _is_bucket_refused(
     return bool(reason)
 
 
-def _batches(parcels: Sequence[Parcel]) -> Iterator[Sequence[Parcel]]:
+def _batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEvent]]:
     start = 0
     while start < len(parcels):
         candidates = parcels[start : start + BATCH_EVENTS_MAX]
@@ -98,7 +98,7 @@ def _batches(parcels: Sequence[Parcel]) -> Iterator[Sequence[Parcel]]:
 
 
 def _send_batch(
-    turn: Turn[CopyJob], sender: Sender, batch: Sequence[Parcel]
+    turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
 ) -> list[tuple[str, str]]:
     sent_bytes, results = _within_limits(turn, sender, batch)
     by_dot = {(result.actor, result.seq): result for result in results}
@@ -115,7 +115,7 @@ def _send_batch(
 
 
 def _within_limits(
-    turn: Turn[CopyJob], sender: Sender, batch: Sequence[Parcel]
+    turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
 ) -> tuple[int, Sequence[ItemResult]]:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
     lane = lanes.filter(destination=turn.job.region).order_by("pk").first()
@@ -123,11 +123,11 @@ def _within_limits(
         # No rule has ever led to the region, so it has no bandwidth limit.
         return sender.send(batch)
     flow = _JobFlow(lane, _rule_of(batch), turn.is_over)
-    flow.pay()
+    flow.wait_for_budget()
     return flow.send(lambda: sender.send(batch))
 
 
-def _rule_of(batch: Sequence[Parcel]) -> Rule | None:
+def _rule_of(batch: Sequence[OutgoingEvent]) -> Rule | None:
     """Return the rule whose limits apply to a batch; None if it mixes several rules.
 
     Jobs are not urgent: they get the bandwidth share of bulk traffic.

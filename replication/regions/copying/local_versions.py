@@ -8,10 +8,10 @@ from django.conf import settings
 
 from replication.core.digest import Item
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.rules import Rule, choose, decided_hlc
+from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
 from replication.log import entries
 from replication.log.event_log import LogEntry
-from replication.log.senders import Original, Parcel
+from replication.log.senders import Original, OutgoingEvent
 from replication.models import AppliedActor, Register
 from replication.regions.core.copy_comparison import ATTRIBUTE, change_detail
 from replication.regions.transforms.core.event_rewriting import new_key, restoration
@@ -124,9 +124,11 @@ def writers_of(region: str) -> frozenset[int]:
     return frozenset(actor for actor, name in remote_writers().items() if name == region)
 
 
-def parcel_of(event: ReplicationEvent, rule: Rule) -> Parcel:
+def parcel_of(event: ReplicationEvent, rule: Rule) -> OutgoingEvent:
     """Wrap an event for a sender. The event is in no log, so its position is 0."""
-    return Parcel(LogEntry(0, clock_shards.shard_of(event.bucket, event.key), 0, event), rule)
+    return OutgoingEvent(
+        LogEntry(0, clock_shards.shard_of(event.bucket, event.key), 0, event), rule
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,9 +155,9 @@ class Selection:
         """Return the region of a writer; "" when it is a remote one that is not known."""
         return self.remote.get(actor, settings.RS3GW_REGION)
 
-    def parcel(self, event: ReplicationEvent) -> Parcel | None:
+    def parcel(self, event: ReplicationEvent) -> OutgoingEvent | None:
         """Return an event ready to be sent, or None if no rule selects it now."""
-        rule = choose(self.ranked, event, own_region=settings.RS3GW_REGION)
+        rule = choose_rule(self.ranked, event, own_region=settings.RS3GW_REGION)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
         return parcel_of(entries.as_copy(event), rule)
@@ -175,9 +177,9 @@ def of_page(selection: Selection, page: Page, through_hlc: int) -> list[Original
 def _of_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
     region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
-    event = entries.entry_event(entry, selection.bucket, origin_region=region)
+    event = entries.event_from_entry(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
-        event = restoration(event, decided_hlc(selection.ranked, tagged_hlc(changes)))
+        event = restoration(event, last_selection_change_hlc(selection.ranked, tagged_hlc(changes)))
     yield from _original(selection, entry_item(entry), event)
     for change in changes:
         event = entries.attribute_event(
@@ -202,7 +204,7 @@ def _original(selection: Selection, item: Item, event: ReplicationEvent) -> Iter
         yield Original(replace(item, key=new_key(item.key, parcel.rule)), parcel)
 
 
-def settings_of(selection: Selection) -> list[Parcel]:
+def settings_of(selection: Selection) -> list[OutgoingEvent]:
     """Return the events that create a bucket and its settings, with their original dots."""
     bucket, events = selection.bucket, []
     if bucket.create_seq:
@@ -216,7 +218,7 @@ def settings_of(selection: Selection) -> list[Parcel]:
             payload["text"] = row.value["text"]
         event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
         # An earlier release passes a change on to its members again only if a rule has placed it.
-        events.append(restoration(event, decided_hlc(selection.ranked)))
+        events.append(restoration(event, last_selection_change_hlc(selection.ranked)))
     parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
 

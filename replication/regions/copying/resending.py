@@ -11,8 +11,8 @@ from datetime import timedelta
 from django.conf import settings
 from django.db.models import Max, Min, QuerySet
 
-from replication.core.failure_causes import OF_ONE_BUCKET, Cause
-from replication.core.job_state import Order
+from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
+from replication.core.job_state import JobSpec
 from replication.core.rules import Rule
 from replication.jobs import controls
 from replication.log import bucket_owners
@@ -38,7 +38,7 @@ _resends = process_state.resettable(Resends())
 
 def watch() -> bool:
     """Ask about the refused buckets that are due; return whether anything is refused."""
-    has_parked = _parked(*OF_ONE_BUCKET).exists()
+    has_parked = _parked(*PER_BUCKET_CAUSES).exists()
     refused = set(RefusedBucket.objects.values_list("region", "bucket"))
     if not (has_parked or refused) or not member_progress.is_active_member():
         _asked_at.clear()
@@ -84,13 +84,13 @@ def _review(region: str, bucket: str) -> None:
     rules = [rule for rule in selectors.rules_of(bucket) if rule.region == region]
     enabled = [rule for rule in rules if rule.is_enabled]
     if not enabled or find_bucket(bucket) is None:
-        operator_actions.skip_all(parked, reason=drain.NOT_MEANT)
+        operator_actions.skip_all(parked, reason=drain.NO_LONGER_SELECTED)
         refused_buckets.end(region, bucket)
         return
     if former := bucket_owners.incarnations_of_former_owners([bucket]):
         # As for any deleted bucket: the region cannot be asked about it any more.
         of_former = parked.filter(event__bucket_incarnation__in=former)
-        operator_actions.skip_all(of_former, reason=drain.NOT_MEANT)
+        operator_actions.skip_all(of_former, reason=drain.NO_LONGER_SELECTED)
         refused_buckets.end_for_former_owner(region, bucket)
     reason = _ask(enabled[0])
     if reason == "":
@@ -135,8 +135,8 @@ def _send_again(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
     number = _resends.take((region, bucket), clock.monotonic())
     if was_refused or number == 1:
         for rule in rules:
-            order = Order(kind=CopyKind.BACKFILL, region=region, bucket=bucket, rule=rule.name)
-            controls.start(order, f"{region} {NO_LONGER_REFUSED}", is_anew=True)
+            order = JobSpec(kind=CopyKind.BACKFILL, region=region, bucket=bucket, rule=rule.name)
+            controls.start(order, f"{region} {NO_LONGER_REFUSED}", restart=True)
         refused_buckets.end(region, bucket)
     if was_refused or number:
         operator_actions.retry_all(parked)
@@ -148,12 +148,12 @@ def _give_up_changes_without_rule() -> None:
     for region, bucket in list(locked.values_list("lane__destination", "event__bucket").distinct()):
         if not any(rule.region == region for rule in selectors.rules_of(bucket)):
             rows = locked.filter(lane__destination=region, event__bucket=bucket)
-            operator_actions.skip_all(rows, reason=drain.NOT_MEANT)
+            operator_actions.skip_all(rows, reason=drain.NO_LONGER_SELECTED)
 
 
 def _give_up_old_changes() -> None:
     kept_from = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
-    old = _parked(*OF_ONE_BUCKET).filter(event__created_at__lt=kept_from)
+    old = _parked(*PER_BUCKET_CAUSES).filter(event__created_at__lt=kept_from)
     # A region that was not asked about a bucket yet must be, or no job would follow.
     for region, bucket, cause in list(
         old.values_list("lane__destination", "event__bucket", "cause").distinct()

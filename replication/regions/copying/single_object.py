@@ -5,14 +5,14 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.core.rules import Rule
 from replication.jobs.controls import start
-from replication.jobs.job_registers import forget_job
+from replication.jobs.job_registers import delete_job
 from replication.jobs.turns import Turn
 from replication.log import entries
 from replication.log.errors import ControlError
-from replication.log.senders import Parcel, Sender
+from replication.log.senders import OutgoingEvent, Sender
 from replication.log.status.selectors import rules_of
 from replication.models import (
     OPEN_STATES,
@@ -56,7 +56,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
     if is_s3 and not BucketReplicationConfig.objects.filter(region__name=region).exists():
         raise ControlError(f"No rule copies to {region} yet. Add one, for any bucket.")
     _forget_old(author)
-    order = Order(kind=CopyKind.OBJECT, region=region, bucket=bucket.name, key=key)
+    order = JobSpec(kind=CopyKind.OBJECT, region=region, bucket=bucket.name, key=key)
     return start(order, "copy of a single object", author=author)
 
 
@@ -74,8 +74,8 @@ def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:
     turn.finish()
 
 
-def _parcel(bucket: Bucket, entry: Entry, region: str) -> Parcel:
-    event = entries.entry_event(
+def _parcel(bucket: Bucket, entry: Entry, region: str) -> OutgoingEvent:
+    event = entries.event_from_entry(
         entry,
         bucket,
         origin_region=_region_of(entry),
@@ -101,4 +101,4 @@ def _forget_old(author: str) -> None:
     ended = CopyJob.objects.filter(kind=CopyKind.OBJECT).exclude(state__in=OPEN_STATES)
     ended = ended.order_by("-started_at")
     for name in list(ended.values_list("name", flat=True)[JOBS_KEPT:][:FORGOTTEN_AT_ONCE]):
-        forget_job(name, author)
+        delete_job(name, author)

@@ -5,7 +5,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.jobs.admin import change_all
+from replication.jobs.admin import apply_to_selected
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
@@ -52,8 +52,8 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Release: delete the objects here too", permissions=["operate"])
     def release(self, request: HttpRequest, queryset: QuerySet[DeleteHold]) -> None:
-        change_all(request, queryset, held_deletes.release_deletes, "released")
+        apply_to_selected(request, queryset, held_deletes.release_deletes, "released")
 
     @admin.action(description="Reject: keep the objects", permissions=["operate"])
     def reject(self, request: HttpRequest, queryset: QuerySet[DeleteHold]) -> None:
-        change_all(request, queryset, held_deletes.reject_deletes, "rejected")
+        apply_to_selected(request, queryset, held_deletes.reject_deletes, "rejected")

@@ -6,7 +6,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.jobs.api import ChangedByServices
+from replication.jobs.api import ServiceActionViewSet
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -36,7 +36,7 @@ class DeleteHoldSerializer(ModelSerializer):
         ]
 
 
-class DeleteHoldViewSet(ChangedByServices):
+class DeleteHoldViewSet(ServiceActionViewSet):
     """Deletes from other regions above the safety limit. Any node can release or reject them."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_deletehold")

@@ -14,7 +14,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_owners, bucket_state, entries, registers
 from replication.log.core.envelope import ItemResult
-from replication.log.senders import Parcel, Sender
+from replication.log.senders import OutgoingEvent, Sender
 from replication.models import DeleteHold, HeldDelete, HoldState, ReplicationEventRecord
 from replication.regions.delete_guard import core
 from replication.regions.delete_guard.core import DeleteCounter, GuardLimits
@@ -236,7 +236,7 @@ class GuardedSender:
     def canary(self, data: bytes) -> None:
         self.inner.canary(data)
 
-    def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
+    def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Send the events, but park the deletes that are held."""
         held = _count_deletes([parcel.event for parcel in parcels], self._region, is_outgoing=True)
         passing = [one for one in parcels if (one.event.actor, one.event.seq) not in held]

@@ -21,7 +21,7 @@ from replication.log import bucket_owners, entries, event_log, registers
 from replication.log.core.envelope import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes.bucket_writes import get_bucket_setting, put_bucket_setting
 from replication.log.writes.register_writes import put_register
 from replication.models import (
@@ -109,7 +109,7 @@ def _carry_out(hold: DeleteHold) -> None:
             _apply_deletes(hold, events)
         else:
             for shard in commit.run(partial(_write_objects_again, events)):
-                doorbell.ring(shard)
+                notifier.notify(shard)
         HeldDelete.objects.filter(pk__in=[row.pk for row in page]).delete()
 
 
@@ -137,7 +137,7 @@ def _settle_parked(hold: DeleteHold) -> None:
         reason = f"Rejected by {hold.decided_by}."
         parked.update(state=DeliveryState.SKIPPED, settled_at=now, reason=reason)
     for shard in shards:
-        doorbell.ring(shard)
+        notifier.notify(shard)
 
 
 def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
@@ -182,7 +182,7 @@ def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
     fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
-    rewritten = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    rewritten = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(rewritten, shard=shard, position=position)
     return True
 

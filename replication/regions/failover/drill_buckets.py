@@ -8,7 +8,7 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
-from replication.jobs.job_registers import forget_job
+from replication.jobs.job_registers import delete_job
 from replication.log import bodies
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, bucket_writes, object_writes
@@ -83,9 +83,9 @@ def remove(region: str, bucket: Bucket) -> None:
         for rule in main_sites.rules_to(region).filter(bucket=bucket.name):
             rule_writes.delete_rule(rule=rule, author=main_sites.AUTHOR)
         for job in CopyJob.objects.filter(bucket=bucket.name):
-            forget_job(job.name, main_sites.AUTHOR)
+            delete_job(job.name, main_sites.AUTHOR)
     # The worker tries again later.
     with suppress(BucketNotEmpty, BucketStillFilling, WriteRefused):
-        deletes = [object_writes.Delete(entry.key) for entry in listing.all_versions(bucket)]
+        deletes = [object_writes.DeleteRequest(entry.key) for entry in listing.all_versions(bucket)]
         object_writes.delete_objects(bucket, deletes)
         bucket_writes.delete_bucket(bucket=bucket)

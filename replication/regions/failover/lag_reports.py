@@ -13,12 +13,12 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeInfo, NodeState
 from cluster.rpc import call_many
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.core.rules import Rule
 from replication.jobs import controls
 from replication.log import bucket_owners, job_owners, write_holds
 from replication.log.status import rule_backlog, selectors
-from replication.log.status.rule_backlog import Unsent
+from replication.log.status.rule_backlog import RuleBacklog
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
@@ -53,7 +53,7 @@ def of_node(region: str) -> list[BucketReport]:
     rules = list(main_sites.rules_to(region).filter(is_enabled=True))
     pairs = {one.bucket: one.other_bucket for one in main_sites.made_with(region).values()}
     pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
-    held_buckets = {bucket for bucket in pairs if write_holds.held_for(bucket)}
+    held_buckets = {bucket for bucket in pairs if write_holds.holding_region(bucket)}
     if any(rule.bucket in held_buckets for rule in rules):
         # Wait for transactions that began before the hold.
         with transaction.atomic():
@@ -61,7 +61,7 @@ def of_node(region: str) -> list[BucketReport]:
                 rows.observe_clock(shard, 0)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
-    in_log, arriving = rule_backlog.of_rules(), _arriving(region)
+    in_log, arriving = rule_backlog.backlog_by_rule(), _arriving(region)
     deliveries = (
         Delivery.objects.filter(
             lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
@@ -72,7 +72,7 @@ def of_node(region: str) -> list[BucketReport]:
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     # Those that the lane has not passed yet were counted in the log.
     passed = deliveries.filter(event__position__lte=F("lane__cursor"))
-    set_aside = {bucket: Unsent(*values) for bucket, *values in passed.annotate(*sums)}
+    set_aside = {bucket: RuleBacklog(*values) for bucket, *values in passed.annotate(*sums)}
     states = set(deliveries.values_list("event__bucket", "state").distinct())
     # Without an upper bound, SQLite reads the whole log.
     now, minute = clock.utcnow(), timedelta(minutes=1)
@@ -85,7 +85,8 @@ def of_node(region: str) -> list[BucketReport]:
     for bucket, other_bucket in pairs.items():
         bucket_rules = [rule for rule in rules if rule.bucket == bucket]
         waiting = sum(
-            (in_log.get(r.name, Unsent()) for r in bucket_rules), set_aside.get(bucket, Unsent())
+            (in_log.get(r.name, RuleBacklog()) for r in bucket_rules),
+            set_aside.get(bucket, RuleBacklog()),
         )
         blocker = ""
         if any(r.is_paused or not r.region.is_enabled or not is_running for r in bucket_rules):
@@ -266,11 +267,11 @@ def _with_jobs(report: BucketReport, region: str) -> BucketReport:
 def compare(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
     """Start to compare a bucket with its copy; for a fail-over, also send what the copy lacks."""
     if report.is_sending and not report.blocker and (for_ms or report.compared not in OPEN_STATES):
-        order = Order(
+        order = JobSpec(
             kind=CopyKind.RESYNC,
             region=region,
             bucket=report.bucket,
             options={"failover": for_ms},
             is_dry_run=not for_ms,
         )
-        controls.start(order, "comparison for a fail-over", author=author, is_anew=True)
+        controls.start(order, "comparison for a fail-over", author=author, restart=True)

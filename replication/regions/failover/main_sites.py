@@ -11,7 +11,7 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
 
-from replication.core.rules import OPTION_NAMES, Left
+from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log import bucket_owners, registers, write_holds
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
@@ -105,7 +105,7 @@ def _carry_out(region: str, decision: Decision) -> None:
 
 def _set_hold(region: str, bucket: str, *, is_held: bool) -> None:
     # A hold for a third region stays as it is.
-    if write_holds.held_for(bucket) == ("" if is_held else region):
+    if write_holds.holding_region(bucket) == ("" if is_held else region):
         value = {"region": region} if is_held else None
         put_register(scope=write_holds.SCOPE, name=bucket, value=value, author=AUTHOR)
 
@@ -169,7 +169,7 @@ def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
         name=row.name,
         bucket=row.bucket,
         region=row.region,
-        left=Left.KEEP,
+        left=OnDeselect.KEEP,
         sends_offer=False,
         author=AUTHOR,
         **options,

@@ -83,7 +83,7 @@ def sync(region: str, *, compare: bool = False) -> None:
         fields = {"error": f"The answer of {region} is invalid: {error}."}
     if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
         # After a long cut, the lanes would back off for several more minutes.
-        link_breakers.probe_soon(link_breakers.of_region(region))
+        link_breakers.probe_soon(link_breakers.region_key(region))
     SiteReport.objects.update_or_create(region=region, defaults=fields)
 
 

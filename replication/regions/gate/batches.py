@@ -9,7 +9,7 @@ from django.conf import settings
 
 from replication.core.events import REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.own_region import why_it_stays
+from replication.core.own_region import local_only_reason
 from replication.log import entries
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.envelope import Batch, ItemResult
@@ -95,9 +95,9 @@ class Gate:
             return Refusal("parked", Cause.WRONG_ORIGIN)
         if event.kind in REGISTER_KINDS:
             return event
-        if stand_ins.is_forged(event):
+        if stand_ins.has_member_only_fields(event):
             raise ValueError("it has fields that stay inside a region")
-        if why_it_stays(event.kind, event.payload):
+        if local_only_reason(event.kind, event.payload):
             return Refusal("superseded")
         decision = self._decide(event)
         if isinstance(decision, Refusal):

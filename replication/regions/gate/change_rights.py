@@ -90,7 +90,9 @@ def _missing_setting(event: ReplicationEvent, bucket: Bucket) -> str:
     is_lock = (
         event.kind in _LOCK_KINDS
         or event.payload.get("headers", {}).get("lock")
-        or any(change.name in (RETENTION, LEGAL_HOLD) for change in entries.event_changes(event))
+        or any(
+            change.name in (RETENTION, LEGAL_HOLD) for change in entries.changed_attributes(event)
+        )
     )
     return "Object Lock" if is_lock and not s3_rules.known().has_object_lock(bucket) else ""
 

@@ -68,7 +68,7 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
     """
     if not bucket.history and not _has_lock(bucket, event):
         return event
-    change = entries.event_entry(event, bucket)
+    change = entries.entry_from_event(event, bucket)
     siblings = rows.read_siblings(bucket.pk, event.key)
     for old in rows.read_entries([one.row_id for one in _replaced(siblings, change)]):
         protection = why_protected(bucket, _after_bypass(old, change))
@@ -153,7 +153,7 @@ def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
 
 
 def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
-    version, attribute = entries.event_attribute(event)
+    version, attribute = entries.attribute_from_event(event)
     entry = _version_at(bucket, event.key, version)
     if entry is None:
         # The event names its version by the dot, and the gate has admitted it to one bucket only.
@@ -168,9 +168,9 @@ def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEven
 def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Return a version that brings its later changes along, without those that are refused."""
     stored = _version_at(bucket, event.key, VersionDot(event.actor, event.seq))
-    entry = stored or entries.event_entry(event, bucket)
-    checked = filter(None, (_checked_lock(entry, one) for one in entries.event_changes(event)))
-    return entries.with_changes(event, list(checked))
+    entry = stored or entries.entry_from_event(event, bucket)
+    checked = filter(None, (_checked_lock(entry, one) for one in entries.changed_attributes(event)))
+    return entries.with_changed_attributes(event, list(checked))
 
 
 def _checked_lock(entry: Entry, change: Attribute) -> Attribute | None:

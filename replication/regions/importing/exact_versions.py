@@ -119,7 +119,7 @@ class KeyHistory:
         entry.headers = replace(entry.headers, lock=fetched.lock)
         self._write(partial(self._insert, listed, entry), inline)
 
-    def _write(self, make: object_writes.MakeSome, inline: bytes | None = None) -> None:
+    def _write(self, make: object_writes.EntriesFactory, inline: bytes | None = None) -> None:
         # Fetch what a client has just written on another node, so that it stays on top.
         read_repair.prepare_read(self.bucket, self.key, is_behind=True)
         # It is stored here, and on its way to the other nodes.

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from replication.jobs.pace import Pace
+from replication.jobs.pace import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, object_writes
 from replication.regions.importing.core.import_plan import (
@@ -64,7 +64,7 @@ def _data_key(headers: ObjectHeaders) -> bytes | None:
     return keyring.unwrap(wrapped["key_id"], wrapped["key"]) if wrapped else None
 
 
-class Transfer(Pace):
+class Transfer(RateLimiter):
     """The bandwidth limit of an import's threads, and the signal to abort their transfers."""
 
     def __init__(self, bytes_per_second: int = 0) -> None:

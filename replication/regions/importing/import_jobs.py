@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log import job_owners
@@ -20,7 +20,7 @@ from replication.log.errors import (
     WriteIndeterminate,
 )
 from replication.log.sending import link_breakers
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from replication.log.writes import bucket_consistency, bucket_writes
 from replication.models import (
     OPEN_STATES,
@@ -69,11 +69,11 @@ NOT_SEARCHED = "may hide keys that were not copied"
 
 
 def start(
-    *, bucket: str, region: str, options: Options, author: str = "", is_anew: bool = False
+    *, bucket: str, region: str, options: Options, author: str = "", restart: bool = False
 ) -> CopyJob:
     """Start to import a bucket; a node of the region picks the job up within seconds.
 
-    The bucket is created if it is missing, and may hold objects. With `is_anew`, an open import
+    The bucket is created if it is missing, and may hold objects. With `restart`, an open import
     walks its source again.
 
     Raises:
@@ -91,8 +91,8 @@ def start(
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
         )
-    order = Order(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
-    return controls.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
+    order = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
+    return controls.start(order, f"import of {options.source}", author=author, restart=restart)
 
 
 def find(bucket: str) -> CopyJob:
@@ -124,7 +124,7 @@ def finish(job: CopyJob, *, author: str) -> None:
 
 def advice_of(job: CopyJob) -> str:
     """Return what an operator can do about an import now, "" to wait."""
-    if job.is_open and (loss := job_owners.loss_of(job)):
+    if job.is_open and (loss := job_owners.lost_bucket_message(job)):
         return f"{loss} Cancel the import."
     is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
     if is_waiting and not Options.from_json(job.options).is_finishing:
@@ -157,7 +157,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
         PeerError: The source fails or answers wrongly; the next turn retries.
         Rs3gwError: This region cannot store objects now.
     """
-    job, link = turn.job, link_breakers.of_region(turn.job.region)
+    job, link = turn.job, link_breakers.region_key(turn.job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     bucket = selectors.find_bucket(job.bucket)
     if region is None or bucket is None:
@@ -175,10 +175,10 @@ def run_import(turn: Turn[CopyJob]) -> None:
     walk = _ExactWalk if options.is_exact else _Walk
     try:
         walk(turn, connect(region, options.source), bucket).run()
-        link_breakers.record(link, Outcome.OK)
+        link_breakers.record_outcome(link, Outcome.OK)
         turn.set_error("")
     except PeerError as error:
-        link_breakers.record(link, link_breakers.outcome_of(error), error.message)
+        link_breakers.record_outcome(link, link_breakers.outcome_of(error), error.message)
         raise
 
 
@@ -306,7 +306,7 @@ class _Walk:
                 self._note_difference(key.step.value, key.newest.key)
         wanted = [key for key in keys if key.wanted]
         for key, (size_bytes, cause) in zip(wanted, self._in_parallel(wanted), strict=True):
-            if cause == Halted.__name__:
+            if cause == TransferInterrupted.__name__:
                 return False
             if cause == Step.SAME:
                 continue
@@ -357,8 +357,8 @@ class _Walk:
             return 0, problem
         try:
             return self._fetch(key)
-        except Halted:
-            return 0, Halted.__name__
+        except TransferInterrupted:
+            return 0, TransferInterrupted.__name__
         except Rs3gwError as error:
             cause = _cause_of(error)
             if cause is None:

@@ -201,7 +201,7 @@ def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
 @contextmanager
 def _connected(job: CopyJob) -> Iterator["Source"]:
     """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
-    link = link_breakers.of_region(job.region)
+    link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     if region is None or link_breakers.permission(link) is Permission.WAIT:
         raise SourceUnavailable
@@ -222,7 +222,7 @@ def _connected(job: CopyJob) -> Iterator["Source"]:
     except EventRefused:
         raise SourceUnavailable from None
     finally:
-        link_breakers.record(link, outcome, reason)
+        link_breakers.record_outcome(link, outcome, reason)
         _fetches.release()
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
-from replication.log.bucket_owners import present_owners
+from replication.log.bucket_owners import current_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
 from replication.regions.openings.services import is_of_former_owner
 from replication.regions.refusals import services as refusals
@@ -47,7 +47,7 @@ class RefusedChanges:
 def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
     """Return the openings for a region and a bucket; "" means all."""
     rows = list(BucketOpening.objects.filter(**_given(region=region, bucket=bucket)))
-    owners = present_owners(row.bucket for row in rows) if rows else {}
+    owners = current_owners(row.bucket for row in rows) if rows else {}
     return [_opening(row, owners.get(row.bucket)) for row in rows]
 
 
@@ -56,7 +56,7 @@ def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChange
     rows = list(refusals.current().filter(**_given(region=region, bucket=bucket)))
     if not rows:
         return []
-    owners = present_owners(row.bucket for row in rows)
+    owners = current_owners(row.bucket for row in rows)
     opened = BucketOpening.objects.filter(bucket__in=list(owners))
     writers = {
         (one.region, one.account, one.bucket, one.owner)

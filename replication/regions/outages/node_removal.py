@@ -93,14 +93,14 @@ def _why_not(node: NodeInfo, step: Step) -> str:
 def _facts_without(node_id: str, step: Step) -> Facts:
     """Return what is known of the region without a node."""
     now = simulator.region_facts()
-    after = core.without(now.plan, node_id)
+    after = core.without_member(now.plan, node_id)
     counted = now.electorate.current - {node_id}
     # A node that leaves copies its bodies to the others first, so they count as placed there.
     remaining = replace(
         now, electorate=Electorate(current=counted), plan=after if step is Step.LEAVE else now.plan
     )
     factor = settings.RS3GW_REPLICATION_FACTOR
-    moves = tuple(core.moves(now.shards, now.plan, after, factor)) if after.members else ()
+    moves = tuple(core.planned_moves(now.shards, now.plan, after, factor)) if after.members else ()
     size_bytes = sum(move.load.size_bytes for move in moves)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
     rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]

@@ -101,14 +101,14 @@ def region_facts() -> RegionFacts:
         reachable=frozenset(node.node_id for node in cluster_selectors.routable()),
         buckets=tuple(map(_bucket_facts, storage.list_buckets())),
         shards=body_health.shard_loads(),
-        plan=body_holders.current(),
+        plan=body_holders.current_plan(),
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
         only_there=_only_there(),
     )
 
 
 def _bucket_facts(bucket: Bucket) -> BucketFacts:
-    modes = bucket_consistency.of(bucket)
+    modes = bucket_consistency.consistency_of(bucket)
     return BucketFacts(
         name=bucket.name,
         mode=modes.write or default_write_mode(),

@@ -79,4 +79,4 @@ def end_expired() -> None:
         if running.is_over(clock.utcnow()):
             same = ReplicationRegion.objects.filter(name=name, pause=running.to_json())
             same.update(is_enabled=True, pause=None)
-            link_breakers.probe_soon(link_breakers.of_region(name))
+            link_breakers.probe_soon(link_breakers.region_key(name))

@@ -80,7 +80,7 @@ def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) ->
 
 def describe(cause: str, message: str, *, region: str) -> str:
     """Return for people in the sending region why `region` refuses changes, and what to do."""
-    advice = failure_causes.advice_on(cause)
+    advice = failure_causes.advice_for(cause)
     said = f": {message.rstrip('.')}" if message else ""
     return f"{advice.title(region)}{said}. {advice.fix}"
 

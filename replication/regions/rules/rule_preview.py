@@ -8,10 +8,10 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
-from replication.core.filters import Facts
-from replication.core.rules import Rule, by_rank
+from replication.core.filters import ObjectProperties
+from replication.core.rules import Rule, sort_by_priority
 from replication.log import bodies, entries
-from replication.log.entries import facts_of_entry
+from replication.log.entries import entry_properties
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import BucketReplicationConfig, Lane, RegionKind, ReplicationRegion
@@ -93,7 +93,7 @@ def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
     """Test a rule with a key, which need not exist; `tags`, if any, replace the object's."""
     bucket = selectors.find_bucket(rule.bucket)
     entry = None if bucket is None else selectors.find_entry(bucket, key)
-    facts = Facts(key=key) if entry is None else facts_of_entry(entry)
+    facts = ObjectProperties(key=key) if entry is None else entry_properties(entry)
     if tags:
         facts = replace(facts, tags=tags)
     reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
@@ -121,7 +121,7 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
     deadline, is_complete = clock.monotonic() + limit_seconds, True
     for entry in _current_objects(bucket.pk):
         before = tally.objects
-        tally.add(facts_of_entry(entry))
+        tally.add(entry_properties(entry))
         if tally.objects > before and len(samples) < COMPRESSED_OBJECTS_MAX:
             samples.append(entry)
         if clock.monotonic() > deadline:
@@ -159,13 +159,13 @@ def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     rules = _rivals(former)
     if (edited.bucket, edited.region) == (former.bucket, former.region):
         rules.append(edited)
-    ranked, sent_by = by_rank(rules), [replace(former, is_enabled=True)]
+    ranked, sent_by = sort_by_priority(rules), [replace(former, is_enabled=True)]
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
     for entry in _current_objects(bucket.pk):
-        event = entries.entry_event(entry, bucket, origin_region=entry.origin_region or own)
+        event = entries.event_from_entry(entry, bucket, origin_region=entry.origin_region or own)
         if choose_former(sent_by, ranked, event, own_region=own) is not None:
-            result.add(facts_of_entry(entry))
+            result.add(entry_properties(entry))
         if clock.monotonic() > deadline:
             result.is_complete = False
             break

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from replication.core.rules import Left, Rule
+from replication.core.rules import OnDeselect, Rule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
@@ -79,7 +79,7 @@ def _revisions_of(rule: BucketReplicationConfig) -> QuerySet[RegisterRevision]:
 
 
 def restore_rule(
-    rule: BucketReplicationConfig, revision: str, *, left: Left | None = None, author: str
+    rule: BucketReplicationConfig, revision: str, *, left: OnDeselect | None = None, author: str
 ) -> BucketReplicationConfig:
     """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`."""
     actor, _, seq = revision.partition(".")
@@ -110,7 +110,7 @@ def _refuse_other_owner(rule: BucketReplicationConfig, revision: Mapping[str, An
     """Refuse a revision that would send one account's objects where another one sent its own."""
     bucket = str(revision["bucket"])
     owner = rule_owners.owner_in(rule.name, rule.home, revision)
-    future_owner = rule.owner if bucket == rule.bucket else bucket_owners.present_owner(bucket)
+    future_owner = rule.owner if bucket == rule.bucket else bucket_owners.current_owner(bucket)
     if owner and owner != future_owner:
         raise ControlError(
             f"That revision was made for the bucket {bucket} of {owner}, which was deleted. Edit "

@@ -7,8 +7,8 @@ from typing import Unpack
 from django.conf import settings
 from django.db.models import Max, Q
 
-from replication.core.job_state import Order
-from replication.core.rules import Left, Rule, RuleOptions, matches_more
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect, Rule, RuleOptions, may_select_more
 from replication.core.schedule import check_rate, parse_schedule
 from replication.jobs import controls
 from replication.log import bucket_owners, registers
@@ -64,7 +64,7 @@ def checked_rule(
     if stored is not None and stored.bucket == bucket:
         rule = replace(rule, owner=stored.owner)
     else:
-        rule = replace(rule, owner=bucket_owners.present_owner(bucket) or "")
+        rule = replace(rule, owner=bucket_owners.current_owner(bucket) or "")
     # A rule that waits for its bucket has nothing to do with those of deleted buckets.
     staying = [row for row in rows.values() if row.name not in replaced]
     others = [row.to_rule() for row in staying if row.owner in ("", rule.owner)]
@@ -89,7 +89,7 @@ def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> No
                 "rule."
             )
         is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
-        if not is_moved and not matches_more(former, rule):
+        if not is_moved and not may_select_more(former, rule):
             return
     if refusal := destinations.refusal(rule.region, rule.target_bucket):
         raise ControlError(refusal)
@@ -109,7 +109,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     bucket: str,
     region: ReplicationRegion,
     copies_existing: bool | None = None,
-    left: Left | None = None,
+    left: OnDeselect | None = None,
     sends_offer: bool = True,
     author: str = "",
     **options: Unpack[RuleOptions],
@@ -156,10 +156,10 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     }
     put_register(scope=scope, name=register, value=value, author=author)
     if removal is not None:
-        controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
+        controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
     if is_in_effect:
         _start_backfill(former, wanted, author)
-        if region.kind == RegionKind.RS3GW and matches_more(former, wanted):
+        if region.kind == RegionKind.RS3GW and may_select_more(former, wanted):
             _refit_other_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
@@ -167,28 +167,28 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
 def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
     """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
     is_resumed = former is not None and former.is_paused and not wanted.is_paused
-    if matches_more(former, wanted) or (is_resumed and wanted.is_enabled):
-        order = Order(
+    if may_select_more(former, wanted) or (is_resumed and wanted.is_enabled):
+        order = JobSpec(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
         reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
-        controls.start(order, reason if former else "new rule", author=author, is_anew=True)
+        controls.start(order, reason if former else "new rule", author=author, restart=True)
 
 
 def _refit_other_policies(rule: Rule, author: str) -> None:
     """Start the jobs of other buckets whose copied policy would open a rule's copies too."""
     for other in copy_policies.rules_to_same_keys(rule):
         if other.is_enabled and copy_policies.may_have_opened(other):
-            order = Order(
+            order = JobSpec(
                 kind=CopyKind.BACKFILL, region=other.region, bucket=other.bucket, rule=other.name
             )
             reason = f"{rule.bucket} is copied to the same keys"
-            controls.start(order, reason, author=author, is_anew=True)
+            controls.start(order, reason, author=author, restart=True)
 
 
-def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
+def _removes_copies(former: Rule, wanted: Rule, left: OnDeselect | None) -> bool:
     """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
-    if left == Left.KEEP:
+    if left == OnDeselect.KEEP:
         return False
     unmatched = rule_preview.leaving(wanted)
     if unmatched.is_any and left is None:
@@ -200,9 +200,9 @@ def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
     return unmatched.is_any
 
 
-def _removal_job(former: Rule, edited_at_ms: int) -> Order:
+def _removal_job(former: Rule, edited_at_ms: int) -> JobSpec:
     """Return the job that removes the copies which an edited rule no longer selects."""
-    order = Order(
+    order = JobSpec(
         kind=CopyKind.LEAVE,
         region=former.region,
         bucket=former.bucket,
@@ -210,7 +210,7 @@ def _removal_job(former: Rule, edited_at_ms: int) -> Order:
         former=snapshot(replace(former, places_since_ms=edited_at_ms)),
     )
     # Before the rule is saved: this refuses too many edits while such a job runs.
-    controls.former_of(order)
+    controls.previous_rules(order)
     return order
 
 

@@ -21,7 +21,7 @@ from replication.core.failure_causes import Cause, reason_text
 from replication.log.core.batch_results import UNFINISHED_CODE
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of
@@ -135,7 +135,7 @@ def translated(address: str) -> Iterator[None]:
         raise EventRefused(str(error), Cause.NO_REQUEST) from None
     except (BotocoreConnectionError, HTTPClientError, OSError) as error:
         cause = getattr(error, "kwargs", {}).get("error")
-        if isinstance(cause, Halted):
+        if isinstance(cause, TransferInterrupted):
             raise cause from None
         raise PeerUnreachable(f"{address} does not answer: {reason_of(error)}.") from None
     except SettingError as error:
@@ -177,7 +177,7 @@ def result_of(error: Exception) -> Result | None:
     if isinstance(error, DestinationRefused) and error.outcome is Outcome.FAILED:
         cause = Cause.NOT_STORED if isinstance(error, NotStored) else Cause.FAILED
         return Result("retry", reason_text(cause, error.message), failure=error)
-    if isinstance(error, PeerError | Halted):
+    if isinstance(error, PeerError | TransferInterrupted):
         return None
     for kind, cause in _TRANSIENT.items():
         if isinstance(error, kind):

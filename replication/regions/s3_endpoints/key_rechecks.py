@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from cluster.errors import PeerError
-from replication.core.rules import Rule, by_rank, facts_of
+from replication.core.rules import Rule, object_properties, sort_by_priority
 from replication.log.core.circuit_breaker import Permission
 from replication.log.sending import link_breakers
 from replication.models import (
@@ -74,7 +74,7 @@ def recheck_due() -> int:
     for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):
         due = UnconfirmedKey.objects.filter(region=region.name, next_look_at__lte=clock.utcnow())
         rows = list(due.order_by("next_look_at")[:DUE_MAX])
-        link = link_breakers.of_region(region.name)
+        link = link_breakers.region_key(region.name)
         if rows and link_breakers.get(link).permission(clock.now()) is Permission.SEND:
             try:
                 confirmed += _recheck(region, rows)
@@ -85,7 +85,7 @@ def recheck_due() -> int:
 
 def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
     enabled = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
-    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
+    rules = sort_by_priority(rule.to_rule() for rule in enabled.select_related("region"))
     if not rules:
         UnconfirmedKey.objects.filter(region=region.name).delete()
         return 0
@@ -134,7 +134,7 @@ def _update_of(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | None:
     if bucket is None:
         return None
     entry = selectors.find_entry(bucket, row.key)
-    facts = None if entry is None else facts_of(event_of(bucket, entry))
+    facts = None if entry is None else object_properties(event_of(bucket, entry))
     for rule in rules:
         if rule.bucket == row.bucket and (facts is None or rule.filter.accepts(facts)):
             return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)

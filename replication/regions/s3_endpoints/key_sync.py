@@ -24,7 +24,7 @@ from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
 from replication.core.failure_causes import Cause
-from replication.core.rules import OnExit, Rule, facts_of
+from replication.core.rules import OnExit, Rule, object_properties
 from replication.log.errors import EventRefused, ReadRefused
 from replication.log.writes import quorum_reads
 from replication.log.writes.quorum_reads import CLAIM_SECONDS
@@ -118,7 +118,7 @@ def sync_key(
         is_claimed = True
         try:
             stack.enter_context(
-                quorum_reads.claimed(update.bucket, update.key, purpose=connection.region)
+                quorum_reads.lock_key(update.bucket, update.key, purpose=connection.region)
             )
         except ReadRefused:
             is_claimed = False
@@ -174,7 +174,7 @@ def _prepare(
 
 def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     """Return whether the rule matches the version that the key shows now."""
-    return update.rule.filter.accepts(facts_of(event_of(update.bucket, entry)))
+    return update.rule.filter.accepts(object_properties(event_of(update.bucket, entry)))
 
 
 def _apply(remote: RemoteKey, update: KeyUpdate, ready: _Ready | None) -> tuple[int, Step]:

@@ -83,7 +83,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         # A transform may be anybody's code, and its error must not stop other objects.
         logger.exception("%s/%s cannot be transformed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
-    copy = entries.event_entry(shaped, bucket)
+    copy = entries.entry_from_event(shaped, bucket)
     incarnation = route_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
     return Outgoing(
         identity=replace(identity_of(entry, rule), place=place_of(incarnation, copy.key)),
@@ -95,7 +95,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
 
 def event_of(bucket: Bucket, entry: Entry) -> ReplicationEvent:
     """Return a version as the event that would report it, which is what rules match."""
-    return entries.entry_event(entry, bucket, origin_region=settings.RS3GW_REGION)
+    return entries.event_from_entry(entry, bucket, origin_region=settings.RS3GW_REGION)
 
 
 def _sha256_of(entry: Entry) -> str:

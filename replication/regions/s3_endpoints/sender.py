@@ -11,13 +11,13 @@ from django.db import connections
 from cluster.errors import PeerError, PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.rules import Rule, precedes
+from replication.core.rules import Rule, predates_selection
 from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import DestinationRefused, EventRefused
-from replication.log.senders import Original, Parcel
-from replication.log.sending.throttling import Halted
+from replication.log.senders import Original, OutgoingEvent
+from replication.log.sending.throttling import TransferInterrupted
 from replication.models import ReplicationRegion
 from replication.regions.core.copy_comparison import Answer, Span
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
@@ -61,9 +61,9 @@ class S3Sender:
         if read_back != data:
             raise PeerUnreachable("The test object came back with different data.")
 
-    def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
+    def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Synchronise every key that the events name."""
-        groups: dict[tuple[str, str | None, str], list[Parcel]] = {}
+        groups: dict[tuple[str, str | None, str], list[OutgoingEvent]] = {}
         for parcel in parcels:
             event = parcel.event
             owner = owner_of_incarnation(event.bucket_incarnation)
@@ -94,14 +94,14 @@ class S3Sender:
             Copy(self._connection, bucket, incarnation), span, originals
         )
 
-    def _send_group(self, group: Sequence[Parcel], is_over: Callable[[], bool]) -> Result:
+    def _send_group(self, group: Sequence[OutgoingEvent], is_over: Callable[[], bool]) -> Result:
         """Bring one key up to date; errors that are not about this key alone are raised."""
         last = group[-1]
         source = _bucket_of(last.event)
         assert last.rule is not None
         if source is None:
             return Result("stale_bucket")
-        if last.is_leaving and precedes(last.event, last.rule):
+        if last.is_leaving and predates_selection(last.event, last.rule):
             # The operator decided about such copies when the rule was edited.
             return Result("superseded")
         try:
@@ -155,7 +155,7 @@ def _bucket_of(event: ReplicationEvent) -> Bucket | None:
     return None if own == present else own
 
 
-def _update_of(group: Sequence[Parcel], source: Bucket, rule: Rule) -> KeyUpdate:
+def _update_of(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) -> KeyUpdate:
     events = [parcel.event for parcel in group]
     gone = [e.version_id for e in events if e.kind == EventKind.DELETE_OBJECT_VERSION]
     return KeyUpdate(
@@ -169,20 +169,21 @@ def _update_of(group: Sequence[Parcel], source: Bucket, rule: Rule) -> KeyUpdate
 
 
 def _in_parallel(
-    groups: Sequence[Sequence[Parcel]], send_group: Callable[[Sequence[Parcel]], Result]
+    groups: Sequence[Sequence[OutgoingEvent]],
+    send_group: Callable[[Sequence[OutgoingEvent]], Result],
 ) -> list[Result]:
     """Send several keys at once; raise the first error after all threads have ended."""
     threads = min(len(groups), settings.RS3GW_S3_REGION_CONNECTIONS)
     if threads <= 1:
         return [send_group(group) for group in groups]
-    errors: list[PeerError | Halted] = []
+    errors: list[PeerError | TransferInterrupted] = []
 
-    def in_thread(group: Sequence[Parcel]) -> Result:
+    def in_thread(group: Sequence[OutgoingEvent]) -> Result:
         if errors:
             return Result("retry", reason_text(Cause.NO_ANSWER))
         try:
             return send_group(group)
-        except (PeerError, Halted) as error:
+        except (PeerError, TransferInterrupted) as error:
             errors.append(error)
             return Result("retry", reason_text(Cause.NO_ANSWER))
         finally:

@@ -4,12 +4,12 @@ from collections.abc import Collection, Sequence
 
 from django.conf import settings
 
-from replication.core.region import elected_order
-from replication.core.rules import Rule, by_rank, choose, choose_leaving
+from replication.core.region import rendezvous_order
+from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
 from replication.log import bucket_owners
 from replication.log.core.envelope import EVENTS_MAX
 from replication.log.event_log import LogEntry
-from replication.log.senders import Parcel, Route, Select, Sender
+from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions import pairing_keys
@@ -55,7 +55,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
         return None
     # With the rules of deleted buckets, whose last changes may still wait.
     enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
-    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
+    rules = sort_by_priority(rule.to_rule() for rule in enabled.select_related("region"))
     if region.kind == RegionKind.S3:
         # An S3 endpoint does not count deletes, so the sender does.
         return Route(
@@ -71,7 +71,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
 
     select = _region_selector(rules, name, pairing_keys.agreed(name))
     # Where tags decide, a change of tags is sent as two events: the object, and the change.
-    may_double = any(rule.filter.looks_at_tags() for rule in rules)
+    may_double = any(rule.filter.depends_on_tags() for rule in rules)
     return Route(connect, select, events_max=EVENTS_MAX // 2 if may_double else EVENTS_MAX)
 
 
@@ -88,7 +88,7 @@ def destination_of(region: ReplicationRegion) -> event_transport.Destination:
     """Return the addresses and the key for a region of rs3gw nodes."""
     return event_transport.Destination(
         name=region.name,
-        addresses=tuple(elected_order(region.endpoints, identity.load().node_id)),
+        addresses=tuple(rendezvous_order(region.endpoints, identity.load().node_id)),
         scope=f"pair:{settings.RS3GW_REGION}",
         secret=pairing_keys.signing_secret(region.name),
     )
@@ -101,20 +101,24 @@ def connect_to(destination: event_transport.Destination) -> Sender:
 def _region_selector(
     ranked: Sequence[Rule], region: str = "", shared: Collection[Share] = ()
 ) -> Select:
-    """Return a function that selects events by rules in `by_rank` order, and by shared settings."""
+    """Return a function that selects events by rules in priority order, and by shared settings."""
     by_bucket: dict[str, list[Rule]] = {}
     for rule in ranked:
         by_bucket.setdefault(rule.bucket, []).append(rule)
 
-    def select(entry: LogEntry) -> Parcel | None:
+    def select(entry: LogEntry) -> OutgoingEvent | None:
         rules = by_bucket.get(entry.event.bucket)
         if not rules:
-            return Parcel(entry) if pairing_keys.goes_to(entry.event, region, shared) else None
+            return (
+                OutgoingEvent(entry) if pairing_keys.goes_to(entry.event, region, shared) else None
+            )
         rules = bucket_owners.rules_for(entry.event, rules)
-        rule = choose(rules, entry.event, own_region=settings.RS3GW_REGION)
+        rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
         if rule is not None:
-            return None if rule.is_paused else Parcel(entry, rule)
-        rule = choose_leaving(rules, entry.event, own_region=settings.RS3GW_REGION)
-        return None if rule is None or rule.is_paused else Parcel(entry, rule, is_leaving=True)
+            return None if rule.is_paused else OutgoingEvent(entry, rule)
+        rule = choose_removal_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
+        return (
+            None if rule is None or rule.is_paused else OutgoingEvent(entry, rule, is_leaving=True)
+        )
 
     return select

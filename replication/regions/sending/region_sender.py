@@ -14,9 +14,9 @@ from replication.log import bucket_state, entries
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.envelope import ItemResult
-from replication.log.senders import Parcel
+from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
-from replication.log.sending.event_transport import PeerSender, exchange
+from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
 from replication.regions.refusals import refused_buckets
 from replication.regions.secrets_between_regions import for_region
@@ -44,34 +44,36 @@ class RegionSender(PeerSender):
         self._secret = destination.secret
         self._other_incarnations = cache(bucket_state.other_incarnations)
 
-    def prepare(self, parcels: Sequence[Parcel]) -> Callable[[], tuple[int, list[ItemResult]]]:
+    def prepare(
+        self, parcels: Sequence[OutgoingEvent]
+    ) -> Callable[[], tuple[int, list[ItemResult]]]:
         """Encode a batch, and return the function that sends it."""
         originals = [parcel.entry.event for parcel in parcels]
-        buckets = self.records_of(originals)
+        buckets = self.cached_bucket_records(originals)
         former = {
-            one: seen for one in buckets if (seen := bucket_state.seen_of_earlier_buckets(one))
+            one: seen for one in buckets if (seen := bucket_state.earlier_delete_context(one))
         }
         outgoing = [self._outgoing(parcel, former) for parcel in parcels]
         events = [event for some in outgoing if isinstance(some, list) for event in some]
         if not events:
             return lambda: (0, _results(originals, outgoing, []))
-        coding = event_transport.coding_for([parcel.rule for parcel in parcels], self._secret)
+        coding = event_transport.encoding_for([parcel.rule for parcel in parcels], self._secret)
         # `settled` lets the region close its gaps: much of this log is not meant for it.
         batch = event_transport.pack_batch(
             self.client,
             events,
             coding=coding,
-            settled=member_progress.own_settled(),
+            settled=member_progress.local_trimmed_frontiers(),
             records=self._renamed_buckets(buckets, parcels),
         )
 
         def deliver() -> tuple[int, list[ItemResult]]:
-            sent_bytes, answers = exchange(self.client, batch, coding)
+            sent_bytes, answers = send_bodies_and_batch(self.client, batch, coding)
             return sent_bytes, _results(originals, outgoing, answers)
 
         return deliver
 
-    def _renamed_buckets(self, buckets: Records, parcels: Sequence[Parcel]) -> Records:
+    def _renamed_buckets(self, buckets: Records, parcels: Sequence[OutgoingEvent]) -> Records:
         """Return the buckets' records under their names and incarnations at the destination."""
         rules = {parcel.entry.event.bucket_incarnation: parcel.rule for parcel in parcels}
         records = {}
@@ -86,7 +88,7 @@ class RegionSender(PeerSender):
                 records[incarnation] = dict(record)
         return records
 
-    def _outgoing(self, parcel: Parcel, former: Mapping[str, VectorClock]) -> Outgoing:
+    def _outgoing(self, parcel: OutgoingEvent, former: Mapping[str, VectorClock]) -> Outgoing:
         rule, original = parcel.rule, parcel.entry.event
         event = (
             body_transforms.removal_of_copy(original, rule)

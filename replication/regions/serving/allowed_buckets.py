@@ -97,7 +97,7 @@ def save(region: str, buckets: Iterable[str]) -> None:
 def from_region(region: str, offer: Offer) -> None:
     save(region, offer["buckets"])
     forwarded = ForwardedOffer(region=region, buckets=offer["buckets"])
-    members = link_breakers.not_skipped(cluster_selectors.registered_peers())
+    members = link_breakers.usable_members(cluster_selectors.registered_peers())
     start_calls(FORWARD_OFFER, [(node, forwarded) for node in members])
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from django.conf import settings
 
 from replication.core.events import ReplicationEvent
-from replication.core.rules import Rule, by_rank, choose
+from replication.core.rules import Rule, choose_rule, sort_by_priority
 from replication.log import bodies, entries
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
 from replication.regions import pairing_keys
@@ -77,7 +77,7 @@ def _offered(
     rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     name, local = question["bucket"], settings.RS3GW_REGION
     rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
-    ranked = by_rank(row.to_rule() for row in rows.select_related("region"))
+    ranked = sort_by_priority(row.to_rule() for row in rows.select_related("region"))
     for rule in ranked:
         key = event_rewriting.old_key(question["key"], rule)
         bucket = selectors.find_bucket(rule.bucket)
@@ -87,6 +87,8 @@ def _offered(
         version = selectors.find_entry(bucket, key, question["version_id"])
         if version is None:
             continue
-        event = entries.entry_event(version, bucket, origin_region=version.origin_region or local)
-        if choose(ranked, event, own_region=local) is rule:
+        event = entries.event_from_entry(
+            version, bucket, origin_region=version.origin_region or local
+        )
+        if choose_rule(ranked, event, own_region=local) is rule:
             yield rule, version, event_rewriting.reshape(event, rule, own_region=local)

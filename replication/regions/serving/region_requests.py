@@ -103,7 +103,9 @@ def answering(
 
 def _encrypt(region: str, data: bytes, about: str) -> bytes:
     return b"".join(
-        event_transport.Coding(secret=pairing_keys.signing_secret(region)).encode([data], about)
+        event_transport.StreamEncoding(secret=pairing_keys.signing_secret(region)).encode(
+            [data], about
+        )
     )
 
 

@@ -11,7 +11,7 @@ from cluster.errors import PeerError
 from replication.core.events import ReplicationEvent
 from replication.log import entries
 from replication.log.errors import ReadRefused
-from replication.log.status.selectors import applied
+from replication.log.status.selectors import applied_ranges
 from replication.regions import pairing_keys
 from replication.regions.gate import change_rights, destination_buckets
 from replication.regions.gate.core.bucket_admission import Refused, Source
@@ -72,10 +72,12 @@ def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | N
     if event is None:
         return None
     # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
-    arrived = applied().get(event.actor)
+    arrived = applied_ranges().get(event.actor)
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
-    return entries.event_entry(from_region(event, pairing_keys.accepted_secrets(region)), bucket)
+    return entries.entry_from_event(
+        from_region(event, pairing_keys.accepted_secrets(region)), bucket
+    )
 
 
 def _admitted(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:

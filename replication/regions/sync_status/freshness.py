@@ -115,7 +115,7 @@ def for_member(_: Caller, query: LagQuery) -> list[RuleLag]:
 @region_requests.answering(REGION_LAG)
 def for_region(region: str, _: dict[str, Any]) -> list[RuleLag]:
     lags, peers = _own_lags(region), cluster_selectors.registered_peers()
-    members = link_breakers.not_skipped(node for node in peers if node.is_routable)
+    members = link_breakers.usable_members(node for node in peers if node.is_routable)
     answers = call_many(members, NODE_LAG, LagQuery(region=region)).answers
     lags += [lag for answer in answers.values() for lag in answer]
     if len(answers) < len(peers):

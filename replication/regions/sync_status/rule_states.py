@@ -7,7 +7,7 @@ from datetime import datetime
 
 from django.db.models import Count, Max, Min
 
-from replication.core.failure_causes import OF_ONE_BUCKET
+from replication.core.failure_causes import PER_BUCKET_CAUSES
 from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus, status_of
 from replication.log.status import rule_backlog
@@ -59,10 +59,10 @@ class _Failed:
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return the status of each rule, by its id; `region` must be loaded."""
     rules = list(rules)
-    in_log = rule_backlog.of_rules(rules[0].bucket if len(rules) == 1 else "")
+    in_log = rule_backlog.backlog_by_rule(rules[0].bucket if len(rules) == 1 else "")
     deliveries, failing = _open_deliveries(), _failing_lanes()
     refused_buckets = {(row.region, row.bucket): row for row in RefusedBucket.objects.all()}
-    owners = bucket_owners.present_owners(rule.bucket for rule in rules)
+    owners = bucket_owners.current_owners(rule.bucket for rule in rules)
     now = clock.utcnow()
     by_id = {}
     for rule in rules:
@@ -117,7 +117,7 @@ def _sum_for(
     if not own:
         return RuleState(), None
     first = own[0]
-    is_refused = first.is_parked and first.cause in OF_ONE_BUCKET
+    is_refused = first.is_parked and first.cause in PER_BUCKET_CAUSES
     state = RuleState(
         waiting=sum(one.count for one in own if not one.is_parked),
         parked=sum(one.count for one in own if one.is_parked),

@@ -10,7 +10,11 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
 from cluster.rpc import PeerGroup, call_many
 from replication.core.rules import Rule
-from replication.log.core.link_report_format import ReportedLink, links_from_json, of_region
+from replication.log.core.link_report_format import (
+    ReportedLink,
+    aggregate_region_links,
+    links_from_json,
+)
 from replication.log.sending import event_transport
 from replication.log.status import link_reports
 from replication.models import (
@@ -100,11 +104,13 @@ def links_answer(asking: str) -> LinkList:
     edges = shared_with(asking, own_edges())
     visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
     members = [
-        report.links for report in link_reports.recent() if report.kind == DestinationKind.MEMBER
+        report.links
+        for report in link_reports.recent_reports()
+        if report.kind == DestinationKind.MEMBER
     ]
     nodes = cluster_selectors.members()
     up = sum(node.state != NodeState.FAILED for node in nodes)
-    links = of_region([link_reports.own_links(), *members], visible)
+    links = aggregate_region_links([link_reports.local_links(), *members], visible)
     return {
         "links": [report.to_json() for report in links],
         "nodes": (up, len(nodes)),

@@ -15,10 +15,10 @@ from django.db.models import Exists, OuterRef, Q
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind
-from replication.core.failure_causes import OF_ONE_BUCKET, Cause
-from replication.core.rules import Rule, by_rank
+from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
+from replication.core.rules import Rule, sort_by_priority
 from replication.log.core.applied_by_all import ranges_of
-from replication.log.entries import facts_of_entry
+from replication.log.entries import entry_properties
 from replication.log.sending import drain, link_breakers
 from replication.log.status.member_progress import SHARD_MASK
 from replication.models import (
@@ -133,8 +133,8 @@ def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalSt
 def _sends(rule: Rule, entry: Entry) -> bool:
     """Return whether a rule sends a version: the log held it for the rule, and it matches."""
     written_at_ms = hlc.physical_ms(entry.hlc)
-    is_seen = rule.reads_back_to(written_at_ms, settings.RS3GW_EVENT_RETENTION_SECONDS)
-    return is_seen and rule.filter.accepts(facts_of_entry(entry))
+    is_seen = rule.log_covered(written_at_ms, settings.RS3GW_EVENT_RETENTION_SECONDS)
+    return is_seen and rule.filter.accepts(entry_properties(entry))
 
 
 def _progress(region: str, actor: int) -> Progress:
@@ -145,7 +145,7 @@ def _progress(region: str, actor: int) -> Progress:
 def _read_rules() -> dict[str, list[Rule]]:
     rows = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
     by_bucket: dict[str, list[Rule]] = {}
-    for rule in by_rank(row.to_rule() for row in rows):
+    for rule in sort_by_priority(row.to_rule() for row in rows):
         by_bucket.setdefault(rule.bucket, []).append(rule)
     return by_bucket
 
@@ -188,7 +188,7 @@ def _rule_change_times_ms() -> dict[str, int]:
 
 def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     """Return retried and failed changes to regions, and the number at which the list is cut."""
-    given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NOT_MEANT)
+    given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NO_LONGER_SELECTED)
     open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
     deliveries = (
         Delivery.objects.filter(open_states | given_up)
@@ -206,7 +206,7 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
 
 def _needs_no_listing() -> Q:
     """Return which refused changes a report leaves out, so that they do not crowd out others."""
-    is_no_version = Q(cause__in=OF_ONE_BUCKET) & ~Q(event__kind__in=_VERSION_KINDS)
+    is_no_version = Q(cause__in=PER_BUCKET_CAUSES) & ~Q(event__kind__in=_VERSION_KINDS)
     if refusal_registers.older_nodes():
         return is_no_version
     # Every node knows that these have failed.

@@ -16,7 +16,7 @@ from cluster.errors import BrokenAnswer, PeerError
 from cluster.rpc import call_many, start_calls
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.core.rules import Rule, by_rank, choose, choose_leaving
+from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
 from replication.log import bodies, entries, event_log
 from replication.log.body_holders import holder_ids
 from replication.log.bucket_owners import rules_for
@@ -185,7 +185,9 @@ def _leg(
     if lane.destination_kind == DestinationKind.REGION:
         own = settings.RS3GW_REGION
         there = [rule for rule in rules_for(event, rules) if rule.region == lane.destination]
-        rule = choose(there, event, own_region=own) or choose_leaving(there, event, own_region=own)
+        rule = choose_rule(there, event, own_region=own) or choose_removal_rule(
+            there, event, own_region=own
+        )
         if rule is None:
             return Leg(state=LegState.NOT_MEANT)
         if lane.pauses.filter(rule__name=rule.name, position__lt=position).exists():
@@ -207,13 +209,13 @@ def _cause_of(lane: Lane) -> str:
     """Return why a running lane makes no progress; "" if it does."""
     if lane.state != LaneState.RUNNING or not lane.last_error:
         return ""
-    cause = link_breakers.get(link_breakers.of_lane(lane)).cause
+    cause = link_breakers.get(link_breakers.lane_key(lane)).cause
     return Cause.UNREACHABLE.value if cause is Outcome.OK else cause.value
 
 
 def _next_ms(lane: Lane, planned_at: datetime | None) -> int:
     """Return when a lane sends again, in ms since 1970: not before its link is tried; 0 for now."""
-    breaker = link_breakers.get(link_breakers.of_lane(lane))
+    breaker = link_breakers.get(link_breakers.lane_key(lane))
     is_open = breaker.effective_state(clock.now()) is not BreakerState.CLOSED
     tried_ms = int(breaker.next_try_at(clock.now()) * 1000) if is_open else 0
     next_ms = max(_ms(planned_at), tried_ms)
@@ -226,7 +228,7 @@ def _ms(moment: datetime | None) -> int:
 
 def _reports_of_members(question: TraceQuery) -> Mapping[str, Json]:
     """Return what each other member that answers in time knows of a key, by node id."""
-    peers = link_breakers.not_skipped(cluster_selectors.registered_peers())
+    peers = link_breakers.usable_members(cluster_selectors.registered_peers())
     return call_many(peers, TRACE, asdict(question)).answers
 
 
@@ -328,7 +330,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     bucket = selectors.get_bucket(question.bucket)
     entry = entry_of(bucket, question)
     rows = BucketReplicationConfig.in_effect.select_related("region")
-    rules = by_rank(row.to_rule() for row in rows)
+    rules = sort_by_priority(row.to_rule() for row in rows)
     explained = [] if entry is None else _explain(rules, entry, bucket)
     poll = RegionPoll(_region_questions(bucket, question, rules, explained))
     reports: dict[str, Json] = {identity.load().node_id: local_report(question)}
@@ -364,7 +366,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
 def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:
     own = settings.RS3GW_REGION
     region = "another region" if version_status.is_replica(entry) else own
-    event = entries.entry_event(entry, bucket, origin_region=region)
+    event = entries.event_from_entry(entry, bucket, origin_region=region)
     retention_seconds = settings.RS3GW_EVENT_RETENTION_SECONDS
     return explain(rules, event, own_region=own, retention_seconds=retention_seconds)
 

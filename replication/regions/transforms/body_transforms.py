@@ -19,8 +19,8 @@ import zstandard
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.filters import Facts
-from replication.core.rules import Rule, facts_of
+from replication.core.filters import ObjectProperties
+from replication.core.rules import Rule, object_properties
 from replication.log import bodies, entries
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
@@ -37,7 +37,7 @@ ZSTD = "zstd"
 GZIP_LEVEL = 6
 ZSTD_LEVEL = 3
 _GZIP_BITS = 16 + zlib.MAX_WBITS
-Transform = Callable[[Iterator[bytes], Facts, Mapping[str, Any]], Iterator[bytes]]
+Transform = Callable[[Iterator[bytes], ObjectProperties, Mapping[str, Any]], Iterator[bytes]]
 KEY_BYTES_MAX = 1024
 _BY_DOT = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -110,7 +110,7 @@ def transformed(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
 
 def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the object to send along with a change of its tags, which may make it match."""
-    if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.looks_at_tags():
+    if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.depends_on_tags():
         return None
     version = _tagged_version(event, rule)
     return None if version is None else event_rewriting.restoration(version, event.hlc)
@@ -129,14 +129,14 @@ def removal_of_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | N
 
 def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event of the version whose tags changed; None if it must not be sent."""
-    version, _ = entries.event_attribute(event)
+    version, _ = entries.attribute_from_event(event)
     row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
     if row is None:
         return None
     entry = rows.to_entry(row)
     if entry.is_tombstone or entry.as_written().origin_region == rule.region:
         return None
-    return entries.entry_event(
+    return entries.event_from_entry(
         entry,
         Bucket.objects.get(pk=entry.bucket_id),
         origin_region=entry.origin_region or settings.RS3GW_REGION,
@@ -147,7 +147,7 @@ def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | N
 def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> ReplicationEvent:
     """Return the event of an object with changed bytes, which this node then holds."""
     bucket = Bucket(pk=0, name=event.bucket)
-    entry = entries.event_entry(event, bucket)
+    entry = entries.entry_from_event(event, bucket)
     encryption = entry.headers.encryption
     if encryption and "key" not in encryption:
         raise TransformFailed("it is encrypted with a key that only its writer has")
@@ -204,5 +204,5 @@ def _transformed_chunks(
                 raise TransformFailed(
                     f"this node has no transform {name!r}: name it in RS3GW_TRANSFORMS"
                 )
-            chunks = transform(chunks, facts_of(event), step.get("params", {}))
+            chunks = transform(chunks, object_properties(event), step.get("params", {}))
     return chunks, encoding

@@ -5,7 +5,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.jobs.admin import change_all
+from replication.jobs.admin import apply_to_selected
 from replication.models import Eviction, QuarantinedVersion, QuarantineOutcome
 from replication.repair import eviction
 from rs3gw.common.units import format_bytes
@@ -70,8 +70,8 @@ class QuarantinedVersionAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Write again", permissions=["operate"])
     def accept(self, request: HttpRequest, queryset: QuerySet[QuarantinedVersion]) -> None:
-        change_all(request, queryset, eviction.accept_quarantined, "written again")
+        apply_to_selected(request, queryset, eviction.accept_quarantined, "written again")
 
     @admin.action(description="Discard", permissions=["operate"])
     def discard(self, request: HttpRequest, queryset: QuerySet[QuarantinedVersion]) -> None:
-        change_all(request, queryset, eviction.discard_quarantined, "discarded")
+        apply_to_selected(request, queryset, eviction.discard_quarantined, "discarded")

@@ -7,10 +7,10 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo
-from replication.jobs.controls import forget_ended
-from replication.jobs.turns import Turn, work_on_all
+from replication.jobs.controls import prune_finished_jobs
+from replication.jobs.turns import Turn, run_jobs
 from replication.log.errors import ControlError
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, Comparison
 from replication.repair.anti_entropy.index_comparison import compare_with
@@ -78,8 +78,8 @@ def why_tombstones_stay() -> str:
 
 
 def work() -> None:
-    work_on_all(open_comparisons())
-    forget_ended(Comparison.objects.all(), KEPT_MAX)
+    run_jobs(open_comparisons())
+    prune_finished_jobs(Comparison.objects.all(), KEPT_MAX)
 
 
 def compare(turn: Turn[Comparison]) -> None:
@@ -95,7 +95,7 @@ def compare(turn: Turn[Comparison]) -> None:
     def progress() -> None:
         turn.save()
         if turn.is_halted():
-            raise Halted
+            raise TransferInterrupted
 
     repairs_max = 0 if job.is_dry_run else settings.RS3GW_COMPARE_REPAIRS_MAX
     compare_with(node, job, repairs_max, progress)

@@ -145,7 +145,7 @@ def _is_writer_up(
 
 def _join_control(node: NodeInfo) -> None:
     snapshot = call(node, READ_REGISTERS, RegisterQuery())
-    backfill.join_control(snapshot)
+    backfill.merge_control_snapshot(snapshot)
 
 
 def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
@@ -159,7 +159,7 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
             break
         index_repair.join(batch)
         after, count = batch.through[0], count + len(batch.events)
-    backfill.take_frontiers({str(actor): frontier})
+    backfill.adopt_frontiers({str(actor): frontier})
     logger.info(
         "fetched %d changes of writer %d from %s, up to %d", count, actor, node.node_id, frontier
     )
@@ -252,7 +252,7 @@ def _frontiers_of(node: NodeInfo) -> Frontiers:
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
             return event_transport.read_frontiers(node)
-    reported = member_progress.last_reported(node.node_id, node.actor)
+    reported = member_progress.last_reported_frontiers(node.node_id, node.actor)
     return {int(actor): seq for actor, seq in reported.items()}
 
 

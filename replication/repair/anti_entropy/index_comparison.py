@@ -102,7 +102,7 @@ class _Comparer:
             here, there = self._ask_both(bucket=CONTROL)
         if here != there and self._repairs_max:
             snapshot = self._call(READ_REGISTERS, RegisterQuery())
-            backfill.join_control(snapshot)
+            backfill.merge_control_snapshot(snapshot)
             self._call(MERGE_REGISTERS, backfill.control_snapshot())
             here, there = self._ask_both(bucket=CONTROL)
         return bool(here == there)
@@ -214,7 +214,7 @@ class _Comparer:
             index_repair.join(self._call(endpoint, Dots(dots=list(dots))))
         lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
         for dots in _chunks(lacking, DOTS_AT_ONCE):
-            self._call(MERGE_ENTRIES, backfill.encode_dots(dots))
+            self._call(MERGE_ENTRIES, backfill.encode_entries_by_dot(dots))
 
 
 def _chunks(values: Sequence[T], size: int) -> Iterator[Sequence[T]]:

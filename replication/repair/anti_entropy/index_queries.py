@@ -111,7 +111,7 @@ def compared_buckets(name: str = "") -> dict[int, str]:
 def control_root(through: int) -> str:
     """Return one sum of this node's registers, and of the buckets that exist."""
     total = 0
-    shared = registers.replicated().filter(hlc__lte=through)
+    shared = registers.replicated_registers().filter(hlc__lte=through)
     for row in shared.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
         total ^= hash_of(*row)
     buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)

@@ -8,7 +8,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.jobs.api import ChangedByServices
+from replication.jobs.api import ServiceActionViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
 from replication.repair import eviction
@@ -62,7 +62,7 @@ class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
         serializer.instance = Eviction.objects.filter(node_id=data["node_id"]).first()
 
 
-class QuarantineViewSet(ChangedByServices):
+class QuarantineViewSet(ServiceActionViewSet):
     """Objects that an evicted node brought back and that wait for a decision."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_quarantinedversion")

@@ -10,7 +10,7 @@ from rest_framework.views import APIView
 
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
-from replication.log.body_holders import current
+from replication.log.body_holders import current_plan
 from replication.log.core.body_placement import Load
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import body_health, healing_jobs
@@ -151,7 +151,7 @@ class HealingJobViewSet(JobViewSet):
         author = request.user.get_username()
         if data["kind"] == JobKind.SCRUB:
             return healing_jobs.start_scrub("asked for", author=author)
-        return healing_jobs.start_walk(JobKind.AUDIT, "asked for", current(), author=author)
+        return healing_jobs.start_walk(JobKind.AUDIT, "asked for", current_plan(), author=author)
 
 
 class DamagedViewSet(ReadOnlyViewSet):

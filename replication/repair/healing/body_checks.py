@@ -12,7 +12,7 @@ from django.db.models import Sum
 from replication.jobs.turns import Turn
 from replication.log import bodies
 from replication.log.body_holders import holder_ids
-from replication.log.core.body_placement import Verdict, judge
+from replication.log.core.body_placement import BodyAction, decide_body_action
 from replication.models import HealingJob, ItemKind, JobKind
 from replication.repair.healing import transfers
 from replication.repair.healing.body_requests import Body
@@ -114,31 +114,33 @@ def _on_disks(entry: Entry) -> list[Body]:
 
 def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: bool) -> None:
     verdicts = [(body, verdict_of(*body)) for body in named]
-    missing = [body for body, verdict in verdicts if verdict == Verdict.FETCH]
+    missing = [body for body, verdict in verdicts if verdict == BodyAction.FETCH]
     if missing:
         transfers.note_missing(missing, is_urgent=is_urgent)
-    suspects = [(*body, 0) for body, verdict in verdicts if verdict == Verdict.CHECK]
-    bodies.note_damage(ItemKind.CHECK, suspects, why="it has the wrong size")
-    misplaced = [body for body, verdict in verdicts if verdict == Verdict.OFFER]
+    suspects = [(*body, 0) for body, verdict in verdicts if verdict == BodyAction.CHECK]
+    bodies.queue_for_healing(ItemKind.CHECK, suspects, why="it has the wrong size")
+    misplaced = [body for body, verdict in verdicts if verdict == BodyAction.OFFER]
     if misplaced and not is_urgent:
         transfers.move_away(turn, misplaced)
 
 
-def verdict_of(sha256: str, size_bytes: int) -> Verdict:
+def verdict_of(sha256: str, size_bytes: int) -> BodyAction:
     """Return what is to be done about a body that the index names."""
     if sha256 == blobs.EMPTY_SHA256:
-        return Verdict.KEEP
+        return BodyAction.KEEP
     own = identity.load().node_id
     if bodies.is_inline(size_bytes):
         # Every node has the small bodies, in its database.
         inline = rows.read_inline(sha256)
         stored_bytes = blobs.stored_bytes(sha256) if inline is None else len(inline)
-        return judge(own=own, holder_ids=[own], stored_bytes=stored_bytes, size_bytes=size_bytes)
+        return decide_body_action(
+            own=own, holder_ids=[own], stored_bytes=stored_bytes, size_bytes=size_bytes
+        )
     stored_bytes = blobs.stored_bytes(sha256)
     if stored_bytes is None and settings.RS3GW_INLINE_BODY_MAX_BYTES:
         inline = rows.read_inline(sha256)
         if inline is not None and len(inline) == size_bytes:
-            return Verdict.KEEP
-    return judge(
+            return BodyAction.KEEP
+    return decide_body_action(
         own=own, holder_ids=holder_ids(sha256), stored_bytes=stored_bytes, size_bytes=size_bytes
     )

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.db.models import Count, Sum
 
 from cluster.core.placement import SHARDS, shard_of
-from replication.log.body_holders import current, current_violations
+from replication.log.body_holders import current_plan, current_violations
 from replication.log.core import body_placement as core
 from replication.log.core.body_placement import Load, Move, Plan
 from replication.log.errors import ControlError
@@ -64,7 +64,7 @@ class Summary:
 
 
 def summary() -> Summary:
-    plan = current()
+    plan = current_plan()
     fetch = HealingItem.objects.filter(kind=ItemKind.FETCH)
     missing = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
     damaged = DamagedBody.objects.filter(repaired_at__isnull=True, is_needed=True)
@@ -112,20 +112,20 @@ class Preview:
 
 def preview(plan: Plan | None = None) -> Preview:
     """Return what would move under another plan than the present one."""
-    now, factor = current(), settings.RS3GW_REPLICATION_FACTOR
+    now, factor = current_plan(), settings.RS3GW_REPLICATION_FACTOR
     after = plan or now
     shards = shard_loads()
     return Preview(
-        before=core.loads(shards, now, factor),
-        after=core.loads(shards, after, factor),
-        moves=core.moves(shards, now, after, factor),
+        before=core.load_by_member(shards, now, factor),
+        after=core.load_by_member(shards, after, factor),
+        moves=core.planned_moves(shards, now, after, factor),
         violations=core.violations(after, factor),
     )
 
 
 def plan_with(node_id: str, *, weight: float) -> Plan:
     """Return the current plan with another weight for one member; 0 is a member that leaves."""
-    plan = current()
+    plan = current_plan()
     known = [member.node_id for member in plan.members]
     if node_id not in known:
         raise ControlError(

@@ -9,9 +9,9 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from replication.jobs.controls import start_local
-from replication.jobs.turns import work_on_all
-from replication.log.body_holders import current
-from replication.log.core.body_placement import Plan, WalkHistory, next_walk
+from replication.jobs.turns import run_jobs
+from replication.log.body_holders import current_plan
+from replication.log.core.body_placement import LastScan, Plan, next_scan
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
@@ -72,17 +72,17 @@ def heal_round() -> bool:
 
 
 def _run_jobs(lifecycle: Lifecycle) -> bool:
-    plan = current()
+    plan = current_plan()
     is_steady = _last_plan[0] == plan.key()
     _last_plan[0] = plan.key()
     if lifecycle == Lifecycle.ACTIVE and is_steady:
         _start_due_walk(plan)
         _start_repair()
-    return work_on_all(_open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)) or not is_steady
+    return run_jobs(_open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)) or not is_steady
 
 
 def _start_due_walk(plan: Plan) -> None:
-    due = next_walk(
+    due = next_scan(
         _history(), plan, now=clock.now(), interval_seconds=settings.RS3GW_AUDIT_INTERVAL_SECONDS
     )
     if due is None:
@@ -96,11 +96,11 @@ def _start_due_walk(plan: Plan) -> None:
     start_walk(JobKind(kind), reason, plan)
 
 
-def _history() -> WalkHistory:
+def _history() -> LastScan:
     last = HealingJob.objects.filter(kind__in=WALK_KINDS).order_by("-id").first()
     if last is None:
-        return WalkHistory()
-    return WalkHistory(
+        return LastScan()
+    return LastScan(
         plan_key=last.plan_key,
         given_up=tuple(last.given_up),
         ended_at=None if last.finished_at is None else last.finished_at.timestamp(),
@@ -120,7 +120,7 @@ def scrub_round() -> None:
     """Start a scrub if one is due, and work on it and on the job of storage classes."""
     if _is_scrub_due():
         start_scrub("regular scrub")
-    work_on_all(_open_jobs(JobKind.SCRUB, JobKind.TIERS))
+    run_jobs(_open_jobs(JobKind.SCRUB, JobKind.TIERS))
 
 
 def _is_scrub_due() -> bool:

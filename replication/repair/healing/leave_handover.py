@@ -15,7 +15,7 @@ from replication.jobs import turns
 from replication.jobs.controls import start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies
-from replication.log.body_holders import current
+from replication.log.body_holders import current_plan
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair.healing import body_checks, body_requests, transfers
@@ -45,7 +45,7 @@ def copy_out(progress: LeaveProgress) -> None:
     )
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
-        turns.work_on(job, TURN_SECONDS)
+        turns.run_turn(job, TURN_SECONDS)
         progress.report("copying objects to other nodes", job.done_bodies, job.total_bodies)
         if job.done_bodies + job.moved_bodies > seen:
             seen = job.done_bodies + job.moved_bodies
@@ -66,7 +66,7 @@ def copy_out(progress: LeaveProgress) -> None:
 
 def _staying() -> list[str]:
     own = identity.load().node_id
-    return [m.node_id for m in current().members if m.weight > 0 and m.node_id != own]
+    return [m.node_id for m in current_plan().members if m.weight > 0 and m.node_id != own]
 
 
 def copy_bodies_out(turn: Turn[HealingJob]) -> None:
@@ -100,7 +100,7 @@ def _copy_all(turn: Turn[HealingJob], local: Sequence[Body]) -> bool:
     nodes = {node.node_id: node for node in body_requests.reachable()}
     staying = len(_staying())
     needed = min(settings.RS3GW_REPLICATION_FACTOR or staying, staying)
-    plan = current()
+    plan = current_plan()
 
     def targets(sha256: str) -> list[str]:
         return [node_id for node_id in plan.holders(sha256, 0) if node_id in nodes][:needed]

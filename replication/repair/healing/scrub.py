@@ -13,7 +13,7 @@ from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
 from replication.jobs.turns import Turn
-from replication.log.bodies import note_damage
+from replication.log.bodies import queue_for_healing
 from replication.log.core.body_placement import pause_seconds
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
@@ -178,7 +178,9 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
     commit.run(write)
     transfers.count("damaged", 1, reading.size_bytes)
     if is_needed:
-        note_damage(ItemKind.FETCH, [(sha256, _size_of(sha256, reading), 0)], why=reading.problem)
+        queue_for_healing(
+            ItemKind.FETCH, [(sha256, _size_of(sha256, reading), 0)], why=reading.problem
+        )
     return True
 
 
@@ -235,7 +237,7 @@ def _check(item: HealingItem) -> int:
         return 1
     # The body is intact after all, or gone.
     if reading is None and unused_bodies.is_referenced(item.sha256):
-        note_damage(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
+        queue_for_healing(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
     else:
         HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()
     return 0

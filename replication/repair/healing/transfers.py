@@ -20,7 +20,7 @@ from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop, retry_seconds
-from replication.log.sending.throttling import Halted
+from replication.log.sending.throttling import TransferInterrupted
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -80,7 +80,7 @@ def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
         copies = sum(sha256 in answer.present for answer in answers.values())
         if copies <= 1 or not is_urgent:
             counted.append((sha256, size_bytes, copies))
-    bodies.note_damage(ItemKind.FETCH, counted)
+    bodies.queue_for_healing(ItemKind.FETCH, counted)
 
 
 def fetch_missing(turn: Turn[HealingJob]) -> None:
@@ -145,7 +145,7 @@ def _fetch(
                 if staged is not None:
                     staged.install()
                     return Outcome(item, staged)
-            except Halted:
+            except TransferInterrupted:
                 return Outcome(item, problem="halted")
             except PeerError as error:
                 problem = error.message
@@ -260,7 +260,7 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
         return False
     try:
         is_sent = body_requests.send(node, *body, turn.is_halted)
-    except Halted:
+    except TransferInterrupted:
         return False
     except PeerError as error:
         turn.set_error(f"{node.node_id} did not accept {body[0][:16]}…: {error.message}")

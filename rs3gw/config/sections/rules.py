@@ -3,7 +3,7 @@
 from typing import Any
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, Left, OnExit, PriorityClass, Rule
+from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit, PriorityClass, Rule
 from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import rule_writes
@@ -62,7 +62,7 @@ def _save(change: Change, author: str) -> None:
         region=ReplicationRegion.objects.get(name=change.after["region"]),
         copies_existing=change.after[_COPIES] if sets_copies else None,
         # A file cannot ask to remove copies that no longer match.
-        left=Left.KEEP,
+        left=OnDeselect.KEEP,
         author=author,
         is_paused=current is not None and current.is_paused,
         **_options(change.after),

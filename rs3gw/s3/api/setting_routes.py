@@ -211,7 +211,7 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
 
 
 def _consistency_of(bucket: Bucket) -> Response:
-    setting = bucket_consistency.of(bucket)
+    setting = bucket_consistency.consistency_of(bucket)
     return Response(
         {
             "write": str(setting.write or ""),

@@ -106,7 +106,7 @@ def default_lock(bucket: Bucket) -> dict[str, str]:
 
 def remove_object(
     *, bucket: Bucket, key: str, version_id: str | None = None
-) -> object_writes.Deleted:
+) -> object_writes.DeleteResult:
     """Delete a version permanently, or the key as an S3 client would."""
     now = clock.utcnow()
 

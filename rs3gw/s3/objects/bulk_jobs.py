@@ -5,10 +5,10 @@ from functools import partial
 from itertools import groupby, islice
 from typing import Any
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.jobs.job_registers import publish_progress
-from replication.jobs.turns import Kind, Turn
+from replication.jobs.turns import JobHandler, Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
@@ -24,7 +24,7 @@ BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
 
-def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> Kind:
+def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> JobHandler:
     """Return a kind of job that is started at this path of a bucket in the REST API."""
 
     def work_in_bucket(turn: Turn[CopyJob]) -> None:
@@ -35,14 +35,14 @@ def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> Kind:
         else:
             work(turn, bucket)
 
-    return Kind(work=work_in_bucket, started_by=f"Use POST /api/buckets/{{name}}/{path}/.")
+    return JobHandler(work=work_in_bucket, started_by=f"Use POST /api/buckets/{{name}}/{path}/.")
 
 
 def start(
     job_kind: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
 ) -> CopyJob:
     """Start a job; raise `ControlError` while the bucket has another one of its kind."""
-    order = Order(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
+    order = JobSpec(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
     job = controls.start(order, "asked for", author=author)
     # This node runs the job: it has the objects that the user saw, and another node may run an
     # older release.
@@ -96,10 +96,12 @@ def delete_unchanged(
 
     bucket_consistency.preflight(bucket)
     deletes = [
-        object_writes.Delete(one.key, one.version_id if permanently else None, partial(check, one))
+        object_writes.DeleteRequest(
+            one.key, one.version_id if permanently else None, partial(check, one)
+        )
         for one in entries
     ]
     object_writes.delete_objects(bucket, deletes)
     # A delete that times out is stored here, and the other nodes get it later.
-    done = (object_writes.Deleted, WriteIndeterminate)
+    done = (object_writes.DeleteResult, WriteIndeterminate)
     return [None if isinstance(one.result, done) else one.result for one in deletes]

@@ -8,7 +8,7 @@ from django.http import HttpResponse
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
-from replication.log.writes.object_writes import Delete
+from replication.log.writes.object_writes import DeleteRequest
 from replication.regions.importing import read_through
 from replication.repair import read_repair
 from rs3gw.common import clock
@@ -110,8 +110,8 @@ def delete_objects(request: S3Request) -> HttpResponse:
     return xml_answer(xml.document("DeleteResult", *map(_result_xml, shown)))
 
 
-def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Delete]:
-    deletes: list[Delete] = []
+def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[DeleteRequest]:
+    deletes: list[DeleteRequest] = []
     deadline = clock.monotonic() + RUN_SECONDS_MAX
     for start in range(0, len(items), BATCH_KEYS):
         batch = [_prepare(request, item) for item in items[start : start + BATCH_KEYS]]
@@ -127,15 +127,17 @@ def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Del
         if has_timed_out or clock.monotonic() >= deadline:
             break
     skipped = S3Error("SlowDown", "Not deleted: the keys before this one took too long. Retry.")
-    return deletes + [Delete(i.key, i.version_id, result=skipped) for i in items[len(deletes) :]]
+    return deletes + [
+        DeleteRequest(i.key, i.version_id, result=skipped) for i in items[len(deletes) :]
+    ]
 
 
-def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
+def _prepare(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
     """Return a delete for the batch; it has its result if it is refused, or had to run alone."""
     bucket, key, version_id = request.bucket, item.key, item.version_id
     is_conditional = item.conditions != UNCONDITIONAL
     check = partial(_check, request, version_id, item.conditions)
-    delete = Delete(key, version_id, check if is_conditional or version_id else None)
+    delete = DeleteRequest(key, version_id, check if is_conditional or version_id else None)
     try:
         name_checks.check_key(key)
         action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
@@ -146,7 +148,7 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
             read_through.seek(bucket, key, is_stored=True, version_id=version_id)
-        if is_conditional and bucket_consistency.is_confirmed(bucket):
+        if is_conditional and bucket_consistency.requires_acks(bucket):
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(
                 bucket=bucket, key=key, version_id=version_id, condition=check, is_exclusive=True
@@ -156,14 +158,14 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
     return delete
 
 
-def _access(request: S3Request, delete: Delete) -> Access:
+def _access(request: S3Request, delete: DeleteRequest) -> Access:
     result = delete.result
     outcome = (status_of(result), result.code) if isinstance(result, Rs3gwError) else (204, "")
     name = log_names.DELETED_KEY
     return Access(request.bucket, name, delete.key, delete.version_id, outcome=outcome)
 
 
-def _result_xml(delete: Delete) -> str:
+def _result_xml(delete: DeleteRequest) -> str:
     named, result = xml.tag("Key", delete.key), delete.result
     assert result is not None
     if delete.version_id is not None:

@@ -153,7 +153,7 @@ def complete(request: S3Request) -> HttpResponse:
         upload = _upload_of(request)
         result = _complete(request, upload, named)
     except NoSuchUpload:
-        before = multipart_uploads.completed_before(
+        before = multipart_uploads.previous_completion(
             bucket=request.bucket,
             key=request.target.key,
             upload_id=request.query.get("uploadId", ""),

@@ -130,7 +130,7 @@ def _with_bytes(
         return Answer(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
     response = Answer()
     part = slice_of(file, *span)
-    part.on_damage = partial(bodies.suspect_damage, entry.sha256, entry.size_bytes)
+    part.on_damage = partial(bodies.report_damage, entry.sha256, entry.size_bytes)
     response.file_to_stream = part  # type: ignore[attr-defined]
     response._resource_closers.append(file.close)
     return response

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from django.http import HttpResponse
 
-from replication.core.rules import Left, Rule, by_rank
+from replication.core.rules import OnDeselect, Rule, sort_by_priority
 from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.grants import endpoint_buckets
@@ -58,7 +58,9 @@ def aws_command_of(rule: Rule) -> S3Call:
     bucket = storage.find_bucket(rule.bucket)
     role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)
     others = [other for other in selectors.rules_of(rule.bucket) if other.name != rule.name]
-    text = put_command(rule.bucket, role, documents_of(by_rank([*others, rule]), stored), node=HERE)
+    text = put_command(
+        rule.bucket, role, documents_of(sort_by_priority([*others, rule]), stored), node=HERE
+    )
     return S3Call(text=text, unsaid=options_missing_in_s3(rule))
 
 
@@ -156,7 +158,7 @@ def _apply(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str)
             bucket=rule.bucket,
             region=regions[rule.region],
             # S3's API has no parameter for this.
-            left=Left.KEEP,
+            left=OnDeselect.KEEP,
             sends_offer=False,
             author=author,
             **rule.options(),

@@ -11,8 +11,8 @@ from replication.log.core.consistency_levels import (
     BadConsistency,
     Consistency,
     ReadMode,
+    make_consistency,
 )
-from replication.log.core.consistency_levels import make as make_consistency
 from replication.log.writes import bucket_consistency, bucket_writes
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import CountField
@@ -55,7 +55,7 @@ class ConsistencyForm(JsonForm):
     )
 
     def current_values(self) -> Values:
-        return dict(json.loads(bucket_consistency.of(self.bucket).to_text()))
+        return dict(json.loads(bucket_consistency.consistency_of(self.bucket).to_text()))
 
     def to_document(self, values: Values) -> bytes:
         try:
@@ -76,14 +76,17 @@ class Handler(JsonSettingHandler):
         return super().parse(json.loads(make_consistency(**values).to_text()))
 
     def values(self, bucket: Bucket) -> Values:
-        return super().parse(json.loads(bucket_consistency.of(bucket).to_text()))
+        return super().parse(json.loads(bucket_consistency.consistency_of(bucket).to_text()))
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
         wanted = make_consistency(**values)
         bucket_writes.save_consistency(bucket=bucket, wanted=wanted, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
-        modes, current = bucket_consistency.of(bucket), bucket_consistency.write_mode(bucket)
+        modes, current = (
+            bucket_consistency.consistency_of(bucket),
+            bucket_consistency.write_mode(bucket),
+        )
         state = f"{current}, degraded from {modes.write}" if is_degraded(bucket) else str(current)
         lines = [f"A write succeeds when {_CONFIRMED_BY[str(current)]} stored it ({state})."]
         if modes.degrade_after_seconds:
@@ -95,4 +98,7 @@ class Handler(JsonSettingHandler):
 
 def is_degraded(bucket: Bucket) -> bool:
     """Return whether fewer nodes confirm writes now than the setting asks for."""
-    return bucket_consistency.of(bucket).write not in (None, bucket_consistency.write_mode(bucket))
+    return bucket_consistency.consistency_of(bucket).write not in (
+        None,
+        bucket_consistency.write_mode(bucket),
+    )

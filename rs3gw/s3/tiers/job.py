@@ -14,10 +14,10 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.jobs.controls import forget_ended, start_local
+from replication.jobs.controls import prune_finished_jobs, start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
-from replication.log.core.body_placement import Verdict
+from replication.log.core.body_placement import BodyAction
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
 from replication.regions.importing.import_jobs import is_exact_import_open
@@ -48,7 +48,7 @@ def start() -> HealingJob | None:
         return None
     jobs = HealingJob.objects.filter(kind=JobKind.TIERS)
     # These jobs are frequent, and would push all others out of the history.
-    forget_ended(jobs, 2)
+    prune_finished_jobs(jobs, 2)
     return jobs.filter(state__in=OPEN_STATES).first() or start_local(
         JobKind.TIERS, "lifecycle rules", fields=body_checks.totals(JobKind.TIERS)
     )
@@ -134,7 +134,7 @@ class _Run:
         return True
 
     def _move(self, entry: Entry, tier: StorageClass) -> None:
-        former = moved_bodies.mark_of(entry.actor, entry.seq)
+        former = moved_bodies.tier_mark(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
         current = moved_versions.version(entry.actor, entry.seq)
         if tier.uid in self.failed or current is None or not may_move(current, tier):
@@ -143,7 +143,9 @@ class _Run:
         for copy, size in moved_versions.copies_of(entry, mark.move).items():
             # An interrupted move has left some parts there.
             if not (entry.parts and store.is_intact(copy, size, self.paced)):
-                store.put(copy, size, bodies.open_one(copy.sha256, size, 0, size), self.paced)
+                store.put(
+                    copy, size, bodies.read_body_range(copy.sha256, size, 0, size), self.paced
+                )
                 self.job.moved_bodies += 1
                 self.job.moved_bytes += size
         if moved_versions.write(entry, mark):
@@ -163,7 +165,9 @@ class _Run:
                 and moved_versions.write(entry, Mark(mark.move + 1))
             ):
                 lacking = [
-                    one for one in entry.bodies() if body_checks.verdict_of(*one) == Verdict.FETCH
+                    one
+                    for one in entry.bodies()
+                    if body_checks.verdict_of(*one) == BodyAction.FETCH
                 ]
                 transfers.note_missing(lacking, is_urgent=False)
             self.set_position(position)
@@ -179,12 +183,12 @@ class _Run:
                 continue
             with suppress(FileNotFoundError):
                 arrived_at = blobs.file_path(sha256).stat().st_mtime
-            if arrived_at >= cutoff or moved_bodies.belongs_on_disks(sha256):
+            if arrived_at >= cutoff or moved_bodies.is_needed_on_disk(sha256):
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
             with unused_bodies.unless_held() as may_drop:
-                is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
+                is_spare = may_drop and not moved_bodies.is_needed_on_disk(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)
                     self.job.dropped_bodies += 1
@@ -228,7 +232,7 @@ class _Run:
         dot = moved_bodies.moved_version(old.sha256)
         if dot is None:
             return True
-        entry, mark = moved_versions.version(*dot), moved_bodies.mark_of(*dot)
+        entry, mark = moved_versions.version(*dot), moved_bodies.tier_mark(*dot)
         copy, tier = Copy(old.sha256, *dot, mark.move), self.tiers.get(mark.uid)
         if (
             entry is None
@@ -249,7 +253,7 @@ class _Run:
         """Upload a copy again if it is missing, or if it `reads` the copy and finds damage."""
         store = open_store(tier)
         if not (store.is_intact(copy, size, self.paced) if reads else store.has(copy, size)):
-            store.put(copy, size, bodies.open_one(copy.sha256, size, 0, size), self.paced)
+            store.put(copy, size, bodies.read_body_range(copy.sha256, size, 0, size), self.paced)
 
     def _unused(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
         """Return the copies that no node needs now, and none needed a grace period ago.

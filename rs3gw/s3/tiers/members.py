@@ -34,7 +34,7 @@ class Answers:
     def why_incomplete(self) -> str:
         if self.old:
             return f"{', '.join(self.old)} must be upgraded first"
-        if self.unreachable or not bodies.is_known_to_all(set(self.by_node)):
+        if self.unreachable or not bodies.covers_all_members(set(self.by_node)):
             return f"{', '.join(self.unreachable) or 'a seed node'} does not answer"
         return ""
 
@@ -89,12 +89,12 @@ def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
 
 def _use(tier: StorageClass, copy: Copy) -> Use:
     if moved_versions.is_live(copy.actor, copy.seq):
-        mark = moved_bodies.mark_of(copy.actor, copy.seq)
+        mark = moved_bodies.tier_mark(copy.actor, copy.seq)
         if mark.move < copy.move:
             return Use.UNFINISHED
         if (mark.uid, mark.move) == (tier.uid, copy.move):
             return Use.NEEDED
-    if not moved_bodies.belongs_on_disks(copy.sha256):
+    if not moved_bodies.is_needed_on_disk(copy.sha256):
         return Use.UNUSED
     if blobs.is_installed(copy.sha256) or rows.read_inline(copy.sha256) is not None:
         return Use.ON_MY_DISK

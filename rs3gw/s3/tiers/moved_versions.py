@@ -10,8 +10,8 @@ from django.db.models import Exists, OuterRef
 
 from replication.log import event_log
 from replication.log.entries import attribute_event
-from replication.log.moved_bodies import mark_of
-from replication.log.sending.worker_wakeup import doorbell
+from replication.log.moved_bodies import tier_mark
+from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes import write_modes
 from replication.models import StorageClass
 from rs3gw.common import clock, hlc, identity
@@ -71,14 +71,14 @@ def give_up(copy: Copy) -> None:
 
 def write(entry: Entry, mark: Mark) -> bool:
     """Record a move for all nodes, unless the version or the class has changed since."""
-    write_modes.require_open()
+    write_modes.require_writable()
     bucket = Bucket.objects.get(pk=entry.bucket_id)
     shard = clock_shards.shard_of(bucket.name, entry.key)
     target = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
 
     def change() -> bool:
         rows.observe_clock(shard, 0)
-        is_next = mark_of(entry.actor, entry.seq).move == mark.move - 1
+        is_next = tier_mark(entry.actor, entry.seq).move == mark.move - 1
         if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not target.exists()):
             return False
         stamp, position = rows.take_stamp(shard, clock.now_ms())
@@ -92,5 +92,5 @@ def write(entry: Entry, mark: Mark) -> bool:
         return True
 
     is_written = commit.run(change)
-    doorbell.ring(shard)
+    notifier.notify(shard)
     return is_written

@@ -32,7 +32,7 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
         BodyLost: All copies are missing or damaged.
     """
     dot = moved_bodies.moved_version(sha256) or (0, 0)
-    mark, failure, damage = moved_bodies.mark_of(*dot), None, ""
+    mark, failure, damage = moved_bodies.tier_mark(*dot), None, ""
     for tier in sorted(StorageClass.objects.all(), key=lambda tier: tier.uid != mark.uid):
         known = [Copy(sha256, *dot, mark.move)] if tier.uid == mark.uid else []
         try:
@@ -53,7 +53,7 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
         raise failure
     if damage:
         if not HealingItem.objects.filter(sha256=sha256).exists():
-            bodies.suspect_damage(sha256, size_bytes, damage)
+            bodies.report_damage(sha256, size_bytes, damage)
         raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
 
 
@@ -80,7 +80,9 @@ def scrub(turn: Turn[HealingJob]) -> bool:
                     # Healing looks for another copy, and reports the object if there is none.
                     why = f"{entry.key} is missing in {mark.name}"
                     logger.error("the body %s needs repair: %s", copy.sha256, why)
-                    bodies.note_damage(ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why)
+                    bodies.queue_for_healing(
+                        ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why
+                    )
         except EndpointFailed as error:
             turn.set_error(f"{tiers.pop(mark.uid)} was not checked: {error.reason}")
         turn.job.cursor = f"{MOVED}{position}"

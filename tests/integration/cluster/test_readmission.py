@@ -9,7 +9,7 @@ from cluster.core.membership import Membership, Status
 from cluster.core.node import NodeState
 from cluster.services import joining
 from replication.log.errors import WriteRefused
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_consistency, bucket_writes
 from rs3gw.backup import confirming
 from rs3gw.common import confirmation
@@ -35,7 +35,7 @@ def member(seeded, settings):
 @pytest.fixture
 def bucket(monkeypatch):
     """A bucket from the time before the node had other members."""
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     clock_shards.init_clock()
     joining.start()
     return bucket_writes.create_bucket(name="photos")

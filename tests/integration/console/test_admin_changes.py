@@ -296,7 +296,7 @@ def test_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
     form = {"write": "sync", "read": "quorum", "degrade_after_seconds": 60}
     answer = console.post(url, form, follow=True)
     assert answer.status_code == 200
-    known = bucket_consistency.of(Bucket.objects.get(pk=bucket.pk))
+    known = bucket_consistency.consistency_of(Bucket.objects.get(pk=bucket.pk))
     assert (known.write, known.read, known.degrade_after_seconds) == ("sync", "quorum", 60)
     refused = console.post(url, {**form, "write": "quorum"})
     assert b"needs the write mode sync" in refused.content

@@ -77,7 +77,7 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, buck
     bandwidth_limits.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     now = clock.utcnow()
     Lane.objects.update(cursor=999, rate_bytes_per_second=990_000, last_success_at=now)
-    throttling.forget_limits()
+    throttling.clear_limit_cache()
     verdict = live(console)["verdict"]
     assert "s behind: 40 changes (40.0 KiB) waiting" in verdict
     assert "Lift limit for 1 hour" in verdict
@@ -197,7 +197,7 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
 
     def cost():
         # What is read once a second is read now, however slow the machine is.
-        throttling.forget_limits()
+        throttling.clear_limit_cache()
         member_backlog.cached.forget()
         with CaptureQueriesContext(connection) as captured:
             page = console.get("/admin/").content.decode()

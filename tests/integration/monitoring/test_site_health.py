@@ -54,7 +54,7 @@ def test_link_report_updates_read_through_sources(bucket, region, monkeypatch):
 def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region, monkeypatch):
     def found_in(source):
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
-        event = entries.entry_event(entry, source, origin_region="eu-west-1")
+        event = entries.event_from_entry(entry, source, origin_region="eu-west-1")
         answer = {"event": event.to_wire(), "is_being_copied": False}
         monkeypatch.setattr(region_requests, "ask", lambda *_: answer)
         return remote_reads.find(["eu-west-1"], bucket, "a", None)[0] is not None

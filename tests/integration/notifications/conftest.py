@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
 from rs3gw.notifications import targets
 from rs3gw.storage import clock_shards
@@ -13,7 +13,7 @@ from tests.webhooks import webhook
 @pytest.fixture
 def s3(db, settings, monkeypatch):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     client = client_of_views()

@@ -8,7 +8,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.envelope import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import MemberFrontier
 from rs3gw.common import clock, hlc, identity, process_state
@@ -93,7 +93,7 @@ def region(db, settings, monkeypatch):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     settings.RS3GW_EVENT_RETENTION_SECONDS = 0
     settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 0
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     process_state.reset()

@@ -1,6 +1,6 @@
 """Run jobs that verify the copy at an S3 endpoint."""
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.models import CopyJob
 
@@ -8,7 +8,7 @@ from replication.models import CopyJob
 def work(name):
     job = CopyJob.objects.get(name=name)
     for _ in range(20):
-        turns.work_on(job)
+        turns.run_turn(job)
         if job.state != "running" or job.last_error:
             break
     assert job.last_error == ""
@@ -16,5 +16,5 @@ def work(name):
 
 
 def verify(*, repairs=False):
-    order = Order(kind="verify", region="far", is_dry_run=not repairs)
+    order = JobSpec(kind="verify", region="far", is_dry_run=not repairs)
     return work(controls.start(order, "asked for").name)

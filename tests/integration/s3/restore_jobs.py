@@ -13,5 +13,5 @@ def restore(api, **fields):
         return answer.content.decode()
     job = CopyJob.objects.get(name=answer.json()["name"])
     while job.state == "running":
-        turns.work_on(job)
+        turns.run_turn(job)
     return job

@@ -8,7 +8,7 @@ from botocore import xform_name
 from botocore.exceptions import ClientError
 from botocore.model import ListShape, StructureShape
 
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
 from rs3gw.s3.core import routes
 from rs3gw.s3.operations import OPERATIONS
@@ -74,7 +74,7 @@ NEVER_SOUND = frozenset({"PutBucketReplication", "RestoreObject"})
 @pytest.fixture
 def s3(db, monkeypatch):
     # There is no worker to ring for, and the bell's thread would keep a connection.
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     client = client_of_views()

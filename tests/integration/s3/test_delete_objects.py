@@ -49,7 +49,7 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     def unconfirmed(event, **_):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
-    monkeypatch.setattr(write_modes, "complete", unconfirmed)
+    monkeypatch.setattr(write_modes, "replicate_and_wait", unconfirmed)
     codes = dict.fromkeys("abc", WriteIndeterminate.code) | dict.fromkeys("de", "SlowDown")
     assert results(s3, *"abcde") == ("", codes)
     assert remaining_keys(s3) == "de"

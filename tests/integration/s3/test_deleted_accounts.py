@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import delete_register
 from rs3gw.common import identity
@@ -16,7 +16,7 @@ from rs3gw.storage import clock_shards
 
 @pytest.fixture
 def alice(db, monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     return users.create_user(user_id="alice")

@@ -7,7 +7,7 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.test import RequestFactory
 
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock, identity
@@ -23,7 +23,7 @@ KEY = "docs/größe & +.txt"
 @pytest.fixture
 def photos(db, monkeypatch):
     # There is no worker to ring for, and the bell's thread would keep a connection.
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     return bucket_writes.create_bucket(name="photos")

@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
 from cluster import selectors as cluster
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import forget
 from rs3gw.common.web import forwarded
@@ -27,7 +27,7 @@ DENIED = "AccessDenied"
 
 @pytest.fixture
 def s3(db, monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     cluster.forget()

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 from django.core.management import CommandError, call_command
 
 from cluster import selectors as cluster
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
 from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User
@@ -34,7 +34,7 @@ ALICE = {
 
 @pytest.fixture
 def quiet_node(db, monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     cluster.forget()

@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
 from replication.models import Register, ReplicationEventRecord
 from rs3gw.common import clock, identity
@@ -29,7 +29,7 @@ ELSEWHERE = 256
 
 @pytest.fixture(autouse=True)
 def _node(db, monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     cluster.forget()

@@ -14,7 +14,7 @@ from cluster.services import joining
 from replication.jobs import turns
 from replication.log import bodies
 from replication.log.errors import ControlError
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
@@ -59,7 +59,7 @@ def tier(transactional_db, settings, monkeypatch, minio):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     settings.RS3GW_BLOB_GRACE_SECONDS = settings.RS3GW_SCRUB_TRANQUILITY = 0
     settings.RS3GW_LIFECYCLE_DAY_SECONDS = 1
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     clock_shards.init_clock()
     joining.start()
     connect(minio.url)
@@ -109,7 +109,7 @@ def read(key):
 def run(times=1):
     for _ in range(times):
         started = job.start()
-        turns.work_on(started, 600)
+        turns.run_turn(started, 600)
         assert started.state == "done", started.last_error
 
 
@@ -165,7 +165,7 @@ def test_move_job_resumes_from_checkpoint(tier):
     names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
     started = job.start()
     for _ in range(10):
-        turns.work_on(started, 0)
+        turns.run_turn(started, 0)
     assert (started.state, started.moved_bodies) == ("done", 3)
     assert not any(map(blobs.has_file, names))
 
@@ -331,7 +331,7 @@ def test_scrub_finds_a_missing_copy(tier, minio):
     run()
     minio.s3.delete_object(Bucket="cold", Key=remote_keys(tier)[0])
     scrub = healing_jobs.start_scrub("test")
-    turns.work_on(scrub, 600)
+    turns.run_turn(scrub, 600)
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
 
 

@@ -11,7 +11,7 @@ from django.db import connection, transaction
 
 from cluster import connections
 from replication.log.sending import drain
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.regions.copying import compare_and_copy
 from replication.regions.importing import source_bucket
 from rs3gw.celery import app
@@ -36,7 +36,7 @@ def _one_thread(monkeypatch):
     monkeypatch.setattr(ThreadPoolExecutor, "submit", run_at_once)
     monkeypatch.setattr(commit, "run", _commit_at_once)
     monkeypatch.setattr(commit, "run_soon", _commit_at_once)
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
     monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
     # It watches the file of the test database, which no site uses.

@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 
 from replication.log.core.bucket_names import (
     BucketGeneration,
-    BucketStanding,
+    FamilyState,
     conflict_name,
     delete_context,
-    families,
+    group_into_families,
 )
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Sibling, Stamp
@@ -59,19 +59,19 @@ showing_sets = st.frozensets(st.sampled_from([("photos", "anna"), ("photos", "bo
 def test_served_buckets_do_not_depend_on_arrival_order(lives, showing, rng):
     shuffled = list(lives)
     rng.shuffle(shuffled)
-    assert families(shuffled, showing) == families(lives, showing)
+    assert group_into_families(shuffled, showing) == group_into_families(lives, showing)
 
 
 @given(lives_of_a_name, showing_sets)
 def test_each_incarnation_belongs_to_one_bucket_and_live_ones_are_served(lives, showing):
-    found = families(lives, showing)
+    found = group_into_families(lives, showing)
     created = [life for life in lives if life.created]
     named = [incarnation for family in found for incarnation in family.incarnations]
     assert sorted(named) == sorted(life.incarnation for life in created)
     for family in found:
         own = [life for life in created if life.incarnation in family.incarnations]
         is_alive = any(not life.deleted_hlc for life in own)
-        is_served = family.standing != BucketStanding.DELETED
+        is_served = family.standing != FamilyState.DELETED
         assert is_served == (is_alive or ("photos", family.owner) in showing)
         assert family.home in family.incarnations
         if is_alive:
@@ -81,10 +81,10 @@ def test_each_incarnation_belongs_to_one_bucket_and_live_ones_are_served(lives, 
 
 @given(lives_of_a_name, showing_sets)
 def test_each_served_name_has_exactly_one_bucket(lives, showing):
-    served = [f for f in families(lives, showing) if f.standing != BucketStanding.DELETED]
+    served = [f for f in group_into_families(lives, showing) if f.standing != FamilyState.DELETED]
     names = [family.name for family in served]
     assert len(names) == len(set(names))
-    kept = [family for family in served if family.standing != BucketStanding.RENAMED]
+    kept = [family for family in served if family.standing != FamilyState.RENAMED]
     assert len(kept) <= 1
     assert all(family.name == "photos" for family in kept)
 
@@ -137,24 +137,24 @@ def test_version_of_old_incarnation_does_not_conflict_with_new_one():
 
 
 def test_earlier_owner_keeps_the_name():
-    anna, bob = families([created_incarnation(1), created_incarnation(0)], ())
-    assert (bob.name, bob.owner, bob.standing) == ("photos", "bob", BucketStanding.LIVE)
+    anna, bob = group_into_families([created_incarnation(1), created_incarnation(0)], ())
+    assert (bob.name, bob.owner, bob.standing) == ("photos", "bob", FamilyState.LIVE)
     assert anna.name == conflict_name("photos", "2222")
-    assert (anna.owner, anna.standing) == ("anna", BucketStanding.RENAMED)
+    assert (anna.owner, anna.standing) == ("anna", FamilyState.RENAMED)
 
 
 def test_conflict_loser_stays_renamed_when_name_is_reused():
     first, loser = deleted(created_incarnation(0), 15, VectorClock()), created_incarnation(1)
-    anna, bob = families([first, loser, created_incarnation(2)], ())
-    assert (bob.name, bob.standing) == ("photos", BucketStanding.LIVE)
-    assert anna.standing == BucketStanding.RENAMED
+    anna, bob = group_into_families([first, loser, created_incarnation(2)], ())
+    assert (bob.name, bob.standing) == ("photos", FamilyState.LIVE)
+    assert anna.standing == FamilyState.RENAMED
 
 
 def test_name_released_earlier_is_free_for_next_owner():
     gone = deleted(created_incarnation(0), 5, VectorClock())
-    anna, bob = families([gone, created_incarnation(1)], ())
-    assert (anna.name, anna.standing) == ("photos", BucketStanding.LIVE)
-    assert bob.standing == BucketStanding.DELETED
+    anna, bob = group_into_families([gone, created_incarnation(1)], ())
+    assert (anna.name, anna.standing) == ("photos", FamilyState.LIVE)
+    assert bob.standing == FamilyState.DELETED
 
 
 @given(lives_of_a_name, showing_sets)
@@ -164,11 +164,13 @@ def test_copies_change_nothing_for_the_buckets_of_another_owner(lives, showing):
 
     bobs = [life for life in lives if life.owner == "bob"]
     annas = [replace(life, is_copy=True) for life in lives if life.owner == "anna"]
-    alone = served(families(bobs, showing)) or served(families(annas, showing))
-    assert served(families(bobs + annas, showing)) == alone
+    alone = served(group_into_families(bobs, showing)) or served(
+        group_into_families(annas, showing)
+    )
+    assert served(group_into_families(bobs + annas, showing)) == alone
 
 
 def test_deleted_bucket_with_unseen_objects_is_in_delete_conflict():
     gone = deleted(created_incarnation(0), 5, VectorClock())
-    (bucket,) = families([gone], {("photos", "bob")})
-    assert (bucket.name, bucket.standing) == ("photos", BucketStanding.DELETE_CONFLICT)
+    (bucket,) = group_into_families([gone], {("photos", "bob")})
+    assert (bucket.name, bucket.standing) == ("photos", FamilyState.DELETE_CONFLICT)

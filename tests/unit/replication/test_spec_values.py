@@ -7,7 +7,7 @@ from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.conflict import ConflictResolution, resolve
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
-from replication.core.region import ReplicationRegion, elected_order, route_order
+from replication.core.region import ReplicationRegion, by_priority, rendezvous_order
 from replication.core.vector_clock import Causality, VectorClock
 from replication.log.core.consistency_levels import acks_needed
 from replication.log.status.selectors import LagSummary
@@ -97,11 +97,11 @@ def test_filters_combine_as_in_the_specification():
 
 
 def test_regions_are_served_by_priority_and_senders_spread_over_their_endpoints():
-    assert route_order([EU, US]) == [US, EU]
+    assert by_priority([EU, US]) == [US, EU]
     assert EU.endpoints == (EU.endpoint,)
     many = ReplicationRegion(id="x", endpoints=("a:1", "b:2", "c:3"))
     assert many.endpoint == "a:1"
-    elected = {elected_order(many.endpoints, f"node-{number}")[0] for number in range(30)}
+    elected = {rendezvous_order(many.endpoints, f"node-{number}")[0] for number in range(30)}
     assert elected == set(many.endpoints)
 
 

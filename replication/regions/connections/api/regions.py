@@ -198,7 +198,7 @@ class RegionViewSet(NamedViewSet):
     def perform_update(self, serializer: Any) -> None:
         """Change a region; secrets that are left out stay as they are."""
         region, new = serializer.instance, serializer.validated_data
-        self.refuse_other_name(region.name, new.get("name", region.name))
+        self.reject_rename(region.name, new.get("name", region.name))
         values = {**model_to_dict(region), **new}
         serializer.instance = region_writes.save_region_form(values, author=self.author())
 

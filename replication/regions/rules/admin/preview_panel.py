@@ -9,7 +9,7 @@ from django.template.loader import render_to_string
 from django.urls import URLPattern, path
 from django.views.decorators.http import require_POST
 
-from replication.core.rules import Left, Rule
+from replication.core.rules import OnDeselect, Rule
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import rule_writes
@@ -81,7 +81,7 @@ class RulePreviewMixin(AdminMixin):
             data = request.POST.copy()
             data["name"] = data.get("name") or NEW_NAME
             # The preview lists the copies that would no longer match; it needs no decision.
-            data["left"] = data.get("left") or Left.KEEP.value
+            data["left"] = data.get("left") or OnDeselect.KEEP.value
             form = self.get_form(request, stored, change=stored is not None)(data, instance=stored)
             # The name is validated when the rule is saved.
             if invalid := [name for name in form.errors if name != "name"]:

@@ -10,7 +10,7 @@ from django.shortcuts import redirect
 from django.urls import URLPattern, path
 from django.views.decorators.http import require_POST
 
-from replication.core.rules import Left
+from replication.core.rules import OnDeselect
 from replication.log.errors import ObjectsLeave
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_revisions
@@ -60,7 +60,7 @@ class RuleHistoryMixin(AdminMixin):
             rule_revisions.restore_rule(
                 rule,
                 revision,
-                left=Left(left) if left in set(Left) else None,
+                left=OnDeselect(left) if left in set(OnDeselect) else None,
                 author=request.user.get_username(),
             )
             messages.success(request, f"Restored an earlier revision of {rule.name}.")

@@ -16,10 +16,10 @@ from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
-from replication.core.rules import OPTION_NAMES, Left
+from replication.core.job_state import JobSpec
+from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.jobs import controls
-from replication.jobs.admin import change_all
+from replication.jobs.admin import apply_to_selected
 from replication.log.admin.schedule_field import ScheduleField
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
@@ -177,8 +177,8 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     left = forms.ChoiceField(
         choices=[
             ("", "ask me if there are any"),
-            (Left.KEEP, "stay as they are there"),
-            (Left.REMOVE, "are removed there, by a job"),
+            (OnDeselect.KEEP, "stay as they are there"),
+            (OnDeselect.REMOVE, "are removed there, by a job"),
         ],
         required=False,
         label="Copies that no longer match",
@@ -241,7 +241,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
     if missing := describe(rule_writes.bucket_status(rule), rule.bucket, rule.owner):
         raise ControlError(f"{missing} There is nothing to compare.")
-    order = Order(
+    order = JobSpec(
         kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
     )
     controls.start(order, "asked for", author=author)
@@ -318,7 +318,7 @@ class BucketReplicationConfigAdmin(
             bucket=obj.bucket,
             region=obj.region,
             copies_existing=form.cleaned_data["copies_existing"],
-            left=Left(form.cleaned_data["left"]) if form.cleaned_data["left"] else None,
+            left=OnDeselect(form.cleaned_data["left"]) if form.cleaned_data["left"] else None,
             author=request.user.get_username(),
             **obj.to_rule().options(),
         )
@@ -326,19 +326,19 @@ class BucketReplicationConfigAdmin(
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, rule_writes.pause_rule, "paused")
+        apply_to_selected(request, queryset, rule_writes.pause_rule, "paused")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, rule_writes.resume_rule, "resumed")
+        apply_to_selected(request, queryset, rule_writes.resume_rule, "resumed")
 
     @admin.action(description="Compare with the copy", permissions=["operate"])
     def compare(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, partial(_verify, is_dry_run=True), "being compared")
+        apply_to_selected(request, queryset, partial(_verify, is_dry_run=True), "being compared")
 
     @admin.action(description="Compare and repair the copy", permissions=["operate"])
     def repair(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
+        apply_to_selected(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         rule_writes.delete_rule(rule=obj, author=request.user.get_username())

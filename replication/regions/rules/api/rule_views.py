@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, Left
+from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.core.schedule import BadLimit, parse_schedule
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
@@ -42,7 +42,10 @@ class RuleSerializer(ModelSerializer):
         help_text="Whether existing objects are copied too; the default for a new rule.",
     )
     left = serializers.ChoiceField(
-        choices=[(Left.KEEP, "stay as they are there"), (Left.REMOVE, "are removed there")],
+        choices=[
+            (OnDeselect.KEEP, "stay as they are there"),
+            (OnDeselect.REMOVE, "are removed there"),
+        ],
         write_only=True,
         required=False,
         help_text="What happens to copies that no longer match; required if there are any.",
@@ -130,11 +133,11 @@ class RestoreSerializer(Serializer):
         required=False, help_text="keep or remove, as when you edit the rule."
     )
 
-    def validate_left(self, text: str) -> Left:
+    def validate_left(self, text: str) -> OnDeselect:
         """Return what happens to copies that the restored rule does not match."""
-        if text not in set(Left):
+        if text not in set(OnDeselect):
             raise serializers.ValidationError("Choose keep or remove.")
-        return Left(text)
+        return OnDeselect(text)
 
 
 class RuleRevisionsView(APIView):
@@ -217,7 +220,7 @@ class RuleViewSet(NamedViewSet):
         rule = serializer.instance
         stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
         values = stored | rule.to_rule().options() | serializer.validated_data
-        self.refuse_other_name(rule.name, values["name"])
+        self.reject_rename(rule.name, values["name"])
         serializer.instance = rule_writes.save_rule(**values, author=self.author())
 
     @operation(answer=RuleSerializer)

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from replication.core.filters import Facts
-from replication.core.rules import Rule, by_rank
+from replication.core.filters import ObjectProperties
+from replication.core.rules import Rule, sort_by_priority
 
 SAMPLES_MAX = 10
 
@@ -38,7 +38,7 @@ class Tally:
     matched: list[Sample] = field(default_factory=list)
     unmatched: list[Sample] = field(default_factory=list)
 
-    def add(self, facts: Facts) -> None:
+    def add(self, facts: ObjectProperties) -> None:
         reason = self.rule.filter.mismatch(facts)
         if reason:
             self.left_out += 1
@@ -56,10 +56,10 @@ class Tally:
             self.matched.append(Sample(facts.key, facts.size_bytes, "it matches"))
 
 
-def winning_rule(rule: Rule, others: Sequence[Rule], facts: Facts) -> Rule:
+def winning_rule(rule: Rule, others: Sequence[Rule], facts: ObjectProperties) -> Rule:
     """Return the rule that wins for an object, among `rule` and the others to its region."""
     rivals = [other for other in others if other.is_enabled]
-    ranked = by_rank([rule, *rivals])
+    ranked = sort_by_priority([rule, *rivals])
     return next(one for one in ranked if one is rule or one.filter.accepts(facts))
 
 
@@ -77,7 +77,7 @@ class Leaving:
         """Return whether there are such objects, or may be."""
         return self.objects > 0 or not self.is_complete
 
-    def add(self, facts: Facts) -> None:
+    def add(self, facts: ObjectProperties) -> None:
         self.objects += 1
         self.size_bytes += facts.size_bytes
         if len(self.sample) < SAMPLES_MAX:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from replication.core.events import ReplicationEvent
-from replication.core.rules import Rule, by_rank, mismatch
+from replication.core.rules import Rule, mismatch_reason, sort_by_priority
 from replication.regions.tracing.core.key_locations import Leg, LegState, Served, ServedKind
 
 Json = Mapping[str, Any]
@@ -30,15 +30,15 @@ class Explained:
 def explain(
     rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, retention_seconds: float
 ) -> list[Explained]:
-    """Return what each rule, of any bucket, does with a change, in the order of `by_rank`.
+    """Return what each rule, of any bucket, does with a change, in the order of `sort_by_priority`.
 
     `retention_seconds` is how long the log keeps delivered changes.
     """
     chosen: dict[str, str] = {}
     explained = []
-    for rule in by_rank(rules):
-        reason = mismatch(rule, event, own_region=own_region)
-        if not reason and not rule.reads_back_to(event.created_at_ms, retention_seconds):
+    for rule in sort_by_priority(rules):
+        reason = mismatch_reason(rule, event, own_region=own_region)
+        if not reason and not rule.log_covered(event.created_at_ms, retention_seconds):
             reason = (
                 "it was written long before the rule, which only sends changes that are still in "
                 "the log"

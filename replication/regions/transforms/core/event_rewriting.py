@@ -22,7 +22,7 @@ from replication.core.events import (
     ReplicationEvent,
 )
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose
+from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose_rule
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.core.placing import HERE, STAND_IN, placed
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -246,12 +246,12 @@ def choose_former(
     former: Iterable[Rule], ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
 ) -> Rule | None:
     """Return the `former` rule that put an object where none of the `ranked` rules puts it now."""
-    sent_by = choose(former, event, own_region=own_region)
+    sent_by = choose_rule(former, event, own_region=own_region)
     if sent_by is None:
         return None
     # A rule that is disabled or skips old objects still keeps the copies that it made.
     present = [replace(rule, is_enabled=True, since_hlc=0) for rule in ranked]
-    rule = choose(present, event, own_region=own_region)
+    rule = choose_rule(present, event, own_region=own_region)
     if rule is not None and place_of(rule, event.key) == place_of(sent_by, event.key):
         return None
     return sent_by

@@ -2,9 +2,9 @@
 
 import pytest
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
-from replication.jobs.turns import Kind, Turn, kinds, work_on
+from replication.jobs.turns import JobHandler, Turn, kinds, run_turn
 from replication.log.errors import ControlError
 from replication.models import CopyJob, HealingJob
 from rs3gw.common import clock
@@ -27,16 +27,16 @@ def count_keys(turn):
 @pytest.fixture
 def job(region, one_shard, monkeypatch):
     """A job of a kind that has nothing but the function that does it."""
-    monkeypatch.setitem(kinds, "resync", Kind(work=count_keys))
-    return controls.start(Order(kind="resync", bucket="photos"), "asked for", author="olga")
+    monkeypatch.setitem(kinds, "resync", JobHandler(work=count_keys))
+    return controls.start(JobSpec(kind="resync", bucket="photos"), "asked for", author="olga")
 
 
 def test_job_progresses_step_by_step_until_done(job):
     assert (job.name, str(job)) == ("resync:photos", "Copy what a region missed: photos")
     for done in range(1, len(KEYS) + 1):
-        work_on(job)
+        run_turn(job)
         assert (job.state, job.done_objects, job.percent) == ("running", done, min(99, 20 * done))
-    work_on(job)
+    run_turn(job)
     assert (job.state, job.percent, job.seconds_left) == ("done", 100, None)
     with pytest.raises(ControlError, match="done"):
         controls.pause(job, author="olga")
@@ -61,15 +61,15 @@ def test_progress_saved_after_pause_is_kept(job):
     turn.release()
     job.refresh_from_db()
     assert (job.state, job.changed_by, job.cursor_key) == ("paused", "ann", "k3")
-    assert not work_on(job)
+    assert not run_turn(job)
     controls.resume(job, author="ann")
-    work_on(job)
+    run_turn(job)
     assert job.cursor_key == "k4"
 
 
 def test_stale_worker_cannot_modify_restarted_job(job):
     turn = Turn.take(CopyJob.objects.get())
-    again = controls.start(Order(kind="resync", bucket="photos"), "once more", is_anew=True)
+    again = controls.start(JobSpec(kind="resync", bucket="photos"), "once more", restart=True)
     turn.job.cursor_key = "k3"
     turn.finish()
     turn.release()
@@ -82,7 +82,7 @@ def test_job_records_its_last_error(db, monkeypatch, ends, state):
     def fail(turn):
         raise ControlError("The disk is full.")
 
-    monkeypatch.setitem(kinds, "audit", Kind(work=fail, ends_on_error=ends))
+    monkeypatch.setitem(kinds, "audit", JobHandler(work=fail, ends_on_error=ends))
     job = HealingJob.objects.create(kind="audit", started_at=clock.utcnow())
-    work_on(job)
+    run_turn(job)
     assert (job.state, job.last_error) == (state, "The disk is full.")

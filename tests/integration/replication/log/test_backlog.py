@@ -9,7 +9,7 @@ from replication.log import peer_views
 from replication.log.core.backpressure import Backlog
 from replication.log.core.envelope import Batch, encode_batch
 from replication.log.errors import BacklogTooLong, ControlError
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, member_backlog
 from replication.models import Lane
 from rs3gw import common
@@ -29,7 +29,7 @@ def put_request(bucket):
 
 @pytest.fixture(autouse=True)
 def no_worker_wakeups(monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
 
 
 @pytest.fixture
@@ -50,11 +50,11 @@ def test_backlog_is_that_of_slowest_member(bucket):
             destination_kind="member", destination="node-3", shard=shard, cursor=10**6
         )
         Lane.objects.create(destination_kind="region", destination="west", shard=shard)
-    found = member_backlog.read()
+    found = member_backlog.read_backlog()
     assert found.events >= 1
     assert 0 <= found.age_seconds < 60
     Lane.objects.filter(destination="node-2").update(cursor=10**6)
-    assert member_backlog.read() == Backlog()
+    assert member_backlog.read_backlog() == Backlog()
 
 
 def test_backlog_is_queried_at_most_once_a_second(django_assert_num_queries):

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.rules import PriorityClass
-from replication.log.core.bandwidth_shares import Bound, Traffic
+from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.errors import ControlError
 from replication.log.sending import throttling
 from replication.log.sending.throttling import Meter
@@ -73,7 +73,7 @@ def test_lifted_limit_applies_again_after_expiry(lane, rule, monkeypatch):
     assert throttling.rule_limits(wanted) == ()
     assert seconds_for(lane, wanted, 1000 * KIB) == 0
     time.now += 61
-    assert throttling.rule_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
+    assert throttling.rule_limits(wanted) == (ActiveLimit("rule/photos-to-eu", 100.0 * KIB),)
     bandwidth_limits.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
     bandwidth_limits.lift_limit(scope="rule", name="photos-to-eu", seconds=0)
     assert throttling.rule_limits(wanted) != ()
@@ -83,7 +83,7 @@ def test_transfer_throttled_too_long_is_halted(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=KIB, priority_class=PriorityClass.BULK)
     Clock(monkeypatch)
     throttling.meter.take(throttling.rule_limits(wanted), Traffic.BULK, 100 * KIB)
-    with pytest.raises(throttling.Halted):
+    with pytest.raises(throttling.TransferInterrupted):
         seconds_for(lane, wanted, KIB)
 
 
@@ -112,8 +112,8 @@ def test_rule_with_invalid_schedule_is_rejected(rule):
 
 def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
-    monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
-    with pytest.raises(throttling.Halted):
+    monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
+    with pytest.raises(throttling.TransferInterrupted):
         seconds_for(lane, None, KIB)
 
     def send(_):
@@ -126,7 +126,7 @@ def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch
 
 def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_path):
     settings.CELERY_BROKER_URL, settings.RS3GW_DATA_DIR = PIPES, tmp_path
-    bounds = [Bound("node/", 1000.0)]
+    bounds = [ActiveLimit("node/", 1000.0)]
     one, other = Meter(), Meter()
     one.take(bounds, Traffic.NORMAL, 100_000)
     tickets = other.take(bounds, Traffic.NORMAL, 1000)
@@ -147,7 +147,7 @@ def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings
         while not path.exists() and clock.monotonic() < deadline:
             clock.sleep(0.01)
         settings.CELERY_BROKER_URL = f"redis+socket://{path}"
-        bounds = [Bound("node/", 1000.0)]
+        bounds = [ActiveLimit("node/", 1000.0)]
         one, other = Meter(), Meter()
         one.take(bounds, Traffic.NORMAL, 100_000)
         tickets = other.take(bounds, Traffic.NORMAL, 1000)

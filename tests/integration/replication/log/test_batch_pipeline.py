@@ -33,9 +33,9 @@ class Member:
     def send(self, parcels):
         events = [parcel.event for parcel in parcels]
         self.batches.append([event.key for event in events])
-        throttling.meanwhile()()
+        throttling.idle_callback()()
         # A connection that was closed in the meantime makes a request go out twice.
-        throttling.meanwhile()()
+        throttling.idle_callback()()
         self.known.append(lane().cursor)
         if self.refuses == len(self.batches) - 1:
             raise cluster_transport.PeerUnreachable("It has gone.")

@@ -8,7 +8,7 @@ from django.db import transaction
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_state, registers
-from replication.log.entries import event_entry
+from replication.log.entries import entry_from_event
 from replication.log.writes.bucket_writes import get_bucket_setting
 from replication.models import AppliedActor
 from rs3gw.common.vector_clock import VectorClock
@@ -65,10 +65,10 @@ def put(incarnation, actor, seq, hlc, created):
     )
 
     def apply():
-        place = bucket_state.place_for(event, record(incarnation, *created))
-        if place is not None and not place.is_too_late(event):
-            versions.merge_entry(event_entry(event, place.bucket), inline=None)
-            bucket_state.settle("photos")
+        place = bucket_state.resolve_bucket(event, record(incarnation, *created))
+        if place is not None and not place.is_covered_by_delete(event):
+            versions.merge_entry(entry_from_event(event, place.bucket), inline=None)
+            bucket_state.recompute_bucket_rows("photos")
 
     return apply
 
@@ -224,7 +224,7 @@ def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
     bucket = Bucket.objects.get()
     assert bucket.state == "delete_conflict"
     bucket_rows.purge_versions(bucket, VectorClock({B: 1}))
-    bucket_state.settle("photos")
+    bucket_state.recompute_bucket_rows("photos")
     assert Bucket.objects.get().state == "deleted"
 
 
@@ -235,6 +235,6 @@ def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     monkeypatch.setattr(bucket_rows, "bucket_histories", lambda bucket: [tombstone])
     members = [SimpleNamespace(actor=B)]
     monkeypatch.setattr(bucket_state.cluster_selectors, "members", lambda: members)
-    assert bucket_state.context_of_delete(Bucket.objects.get()) is None
+    assert bucket_state.delete_context_for(Bucket.objects.get()) is None
     AppliedActor.objects.create(actor=B, frontier=2)
-    assert bucket_state.context_of_delete(Bucket.objects.get()) == tombstone
+    assert bucket_state.delete_context_for(Bucket.objects.get()) == tombstone

@@ -49,7 +49,7 @@ def hands_over(monkeypatch):
 def test_drain_before_leaving_reports_progress():
     reports = Reports()
 
-    drain.finish_members(reports)
+    drain.flush_member_lanes(reports)
 
     assert reports.said == [(0, 3), (1, 3), (2, 3), (3, 3)]
 
@@ -57,7 +57,7 @@ def test_drain_before_leaving_reports_progress():
 @pytest.mark.usefixtures("lane", "hands_over")
 def test_drain_before_leaving_can_be_cancelled():
     with pytest.raises(LeaveCancelled):
-        drain.finish_members(Reports(limit=2))
+        drain.flush_member_lanes(Reports(limit=2))
 
 
 def test_retries_count_as_unfinished_but_parked_events_do_not(lane):
@@ -77,4 +77,4 @@ def test_drain_before_leaving_fails_on_stalled_lane(lane, monkeypatch):
     monkeypatch.setattr(drain, "FINISH_PAUSE_SECONDS", 0.01)
 
     with pytest.raises(ControlError, match="node-2"):
-        drain.finish_members(Reports())
+        drain.flush_member_lanes(Reports())

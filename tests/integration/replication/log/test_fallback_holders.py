@@ -23,7 +23,7 @@ def event(db, monkeypatch):
     own = identity.ensure().node_id
     members = tuple(Member(name) for name in (own, "east-2", "east-3"))
     plan = Plan(members=members)
-    monkeypatch.setattr(body_holders, "current", lambda: plan)
+    monkeypatch.setattr(body_holders, "current_plan", lambda: plan)
     hashes = (hashlib.sha256(b"%d" % number).hexdigest() for number in range(1000))
     sha256 = next(h for h in hashes if set(plan.holders(h, 2)) == {own, "east-2"})
     found = ReplicationEvent.put_object(
@@ -37,7 +37,7 @@ def takers_of(event, monkeypatch, *reachable):
     here = node(identity.load().node_id)
     alive = [here, *map(node, reachable)]
     monkeypatch.setattr(cluster_selectors, "routable", lambda: alive)
-    (found,) = write_modes._body_takers(event).values()
+    (found,) = write_modes._body_targets(event).values()
     return set(found) - {here.node_id}
 
 
@@ -47,7 +47,7 @@ def test_reachable_holders_receive_the_body(event, monkeypatch):
 
 def test_copy_on_fallback_holder_counts_towards_quorum(event, monkeypatch):
     assert takers_of(event, monkeypatch, "east-3") == {"east-3"}
-    (takers,) = write_modes._body_takers(event).values()
+    (takers,) = write_modes._body_targets(event).values()
     tracker = write_modes._body_tracker(takers, ReplicationMode.QUORUM)
     tracker.ack(identity.load().node_id)
     assert tracker.state == "pending"

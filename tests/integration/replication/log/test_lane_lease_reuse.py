@@ -58,7 +58,7 @@ def meanwhile(monkeypatch):
             steps.pop(0)()
         return has_grown()
 
-    monkeypatch.setattr(worker_wakeup, "wait_until", wait_until)
+    monkeypatch.setattr(worker_wakeup, "wait_for_log_growth", wait_until)
     return steps
 
 
@@ -67,7 +67,7 @@ def lane():
 
 
 def drain_and_stay():
-    return drain.drain(lane().pk, stays=True)
+    return drain.drain(lane().pk, linger=True)
 
 
 def test_consecutive_changes_do_not_each_update_lane_row(region, bucket, taker, meanwhile):
@@ -201,6 +201,6 @@ def test_sending_continues_while_lane_row_update_is_blocked(held, monkeypatch):
 def test_lost_lease_stops_sending(held):
     lanes.restart_region_lanes("eu")
     held.advance(1, 1)
-    with pytest.raises(link_breakers.NotTried):
+    with pytest.raises(link_breakers.RequestNotSent):
         held.save()
     assert lane().cursor == 0

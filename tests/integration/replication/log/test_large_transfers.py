@@ -61,8 +61,8 @@ def drain_all():
 
 
 def carry_all():
-    for lane_id, stream in large_transfers.due():
-        large_transfers.carry(lane_id, stream)
+    for lane_id, stream in large_transfers.due_streams():
+        large_transfers.send_stream(lane_id, stream)
 
 
 def waiting():
@@ -77,7 +77,7 @@ def test_small_changes_overtake_large_transfers(region, bucket, taker):
     drain_all()
     assert taker.keys == ["small", "small"]
     assert waiting() == 2
-    assert [stream[:5] for _, stream in large_transfers.due()] == ["large", "mediu"]
+    assert [stream[:5] for _, stream in large_transfers.due_streams()] == ["large", "mediu"]
     carry_all()
     assert sorted(taker.keys[2:]) == ["large", "medium"]
     assert waiting() == 0

@@ -18,19 +18,19 @@ from replication.log.sending import (
     link_breakers,
     operator_actions,
 )
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.models import Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards
 
 pytestmark = pytest.mark.usefixtures("db")
-KEY = link_breakers.of_member("node-2", LinkTraffic.DATA)
-CONTROL = link_breakers.of_member("node-2")
+KEY = link_breakers.member_key("node-2", LinkTraffic.DATA)
+CONTROL = link_breakers.member_key("node-2")
 
 
 @pytest.fixture(autouse=True)
 def no_worker_wakeups(monkeypatch):
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     monkeypatch.setattr(link_breakers, "start_probe", lambda key: None)
 
 
@@ -40,7 +40,7 @@ def row(key=KEY):
 
 def fail(times, key=KEY, outcome=Outcome.UNREACHABLE):
     for _ in range(times):
-        link_breakers.record(key, outcome, "no route")
+        link_breakers.record_outcome(key, outcome, "no route")
 
 
 def move_probe(seconds, key=KEY):
@@ -48,7 +48,7 @@ def move_probe(seconds, key=KEY):
     PeerLink.objects.filter(destination=key.destination, traffic=key.traffic).update(
         probe_at=clock.utcnow() + timedelta(seconds=seconds), probed_at=None
     )
-    link_breakers.forget()
+    link_breakers.clear_cache()
 
 
 def lane(**fields):
@@ -59,11 +59,11 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     link_breakers.get(KEY)
     with django_assert_num_queries(0):
         fail(node_settings.RS3GW_BREAKER_FAILURES - 1)
-        link_breakers.record(KEY, Outcome.OK)
+        link_breakers.record_outcome(KEY, Outcome.OK)
         fail(node_settings.RS3GW_BREAKER_FAILURES - 1)
     fail(1)
     assert (row().state, row().cause, row().reason) == ("open", "unreachable", "no route")
-    link_breakers.forget()
+    link_breakers.clear_cache()
     assert link_breakers.permission(KEY) is Permission.WAIT
 
 
@@ -71,9 +71,9 @@ def test_only_one_of_two_processes_gets_the_probe():
     fail(5)
     move_probe(-1)
     assert link_breakers.permission(KEY) is Permission.PROBE
-    link_breakers.forget()
+    link_breakers.clear_cache()
     assert link_breakers.permission(KEY) is Permission.WAIT
-    assert link_breakers.record(KEY, Outcome.OK) is True
+    assert link_breakers.record_outcome(KEY, Outcome.OK) is True
     assert row().state == "closed"
     assert link_breakers.permission(KEY) is Permission.SEND
 
@@ -100,7 +100,7 @@ def test_message_from_member_returning_errors_does_not_advance_probe():
     before = row().probe_at
     link_breakers.on_member_message("node-2")
     assert row().probe_at == before
-    link_breakers.member_returned("node-2")
+    link_breakers.on_member_recovered("node-2")
     assert row().probe_at < before
 
 
@@ -130,13 +130,13 @@ def test_stream_with_nothing_due_still_completes_probe(monkeypatch):
     monkeypatch.setattr(large_transfers, "route_of", lambda lane: route)
     resting = lane()
     fail(node_settings.RS3GW_BREAKER_FAILURES - 1)
-    large_transfers.carry(resting.pk, "medium/rule")
+    large_transfers.send_stream(resting.pk, "medium/rule")
     fail(1)
     assert link_breakers.get(KEY).state is BreakerState.OPEN, (
         "nothing was sent, so nothing was learnt"
     )
     move_probe(-1)
-    large_transfers.carry(resting.pk, "medium/rule")
+    large_transfers.send_stream(resting.pk, "medium/rule")
     assert row().state == "closed"
 
 
@@ -155,7 +155,7 @@ def test_busy_response_halves_window_without_counting_as_failure():
 def test_lost_lease_does_not_count_as_peer_failure():
     held = lanes.take_lease(lane().pk, clock.utcnow())
     for _ in range(10):
-        drain._back_off(held, link_breakers.NotTried("The lease was lost."))
+        drain._back_off(held, link_breakers.RequestNotSent("The lease was lost."))
     assert link_breakers.get(KEY).failures == 0
 
 
@@ -163,14 +163,14 @@ def test_recovered_peer_starts_with_a_tenth_of_the_window():
     fail(5)
     move_probe(-1)
     assert link_breakers.permission(KEY) is Permission.PROBE
-    deliveries.begin_trial(KEY)
+    deliveries.shrink_window_for_probe(KEY)
     assert deliveries.window(KEY).of(500) == 1
-    deliveries.note_success(KEY, 0.1)
+    deliveries.record_success(KEY, 0.1)
     assert deliveries.window(KEY).of(500) == 50
 
 
 def test_unauthorized_response_opens_breaker_as_config_error():
-    link_breakers.record(
+    link_breakers.record_outcome(
         KEY, link_breakers.outcome_of(cluster_transport.PeerRefused("a:1", 401, b"")), "401"
     )
     assert (row().state, row().cause) == ("open", "config_error")
@@ -179,12 +179,12 @@ def test_unauthorized_response_opens_breaker_as_config_error():
 def test_operator_can_force_breaker_state_temporarily():
     fail(5)
     operator_actions.force_link(row(), is_open=False, seconds=60, author="ann")
-    link_breakers.forget()
+    link_breakers.clear_cache()
     assert link_breakers.permission(KEY) is Permission.SEND
     operator_actions.force_link(row(), is_open=True, seconds=60, author="ann")
     assert link_breakers.permission(KEY) is Permission.WAIT
     assert row().force_by == "ann"
-    operator_actions.free_link(row())
+    operator_actions.clear_forced_state(row())
     assert row().force == ""
     with pytest.raises(ControlError, match="at most 7 days"):
         operator_actions.force_link(row(), is_open=True, seconds=10**9, author="ann")

@@ -67,7 +67,7 @@ def test_large_backlog_takes_pending_bytes_from_last_sample(lanes):
 
 
 def test_link_samples_are_written_once_a_minute(lanes):
-    lane_counters.arrived(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
+    lane_counters.record_delivery_ages(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
     assert link_samples.write_samples()
     assert not link_samples.write_samples()
     near = LinkSample.objects.get(destination="near")
@@ -80,7 +80,7 @@ def test_link_samples_are_written_once_a_minute(lanes):
 
 
 def test_minute_samples_roll_up_into_quarter_hours_and_expire(lanes):
-    begin = link_samples.begin_of(clock.utcnow(), 900) - timedelta(days=2)
+    begin = link_samples.span_start(clock.utcnow(), 900) - timedelta(days=2)
     for minute in (0, 1, 14, 15, 40, 60):
         Lane.objects.filter(destination="near").update(cursor=17 - minute // 15)
         assert link_samples.write_samples(begin + timedelta(minutes=minute))

@@ -9,7 +9,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.errors import UploadSettling, WriteIndeterminate
 from replication.log.writes import multipart_uploads, write_modes
-from replication.log.writes.multipart_uploads import Completion, completed_before
+from replication.log.writes.multipart_uploads import Completion, previous_completion
 from rs3gw.common import clock
 from rs3gw.storage import blobs, bucket_rows, clock_shards, rows
 from rs3gw.storage import uploads as stored
@@ -45,7 +45,9 @@ def complete(upload, named):
 
 
 def repeat_completion(upload, named):
-    return completed_before(bucket=upload.bucket, key="k", upload_id=upload.upload_id, parts=named)
+    return previous_completion(
+        bucket=upload.bucket, key="k", upload_id=upload.upload_id, parts=named
+    )
 
 
 @pytest.fixture
@@ -57,7 +59,7 @@ def cut_off(monkeypatch, settings):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
     with monkeypatch.context() as patch:
-        patch.setattr(write_modes, "complete", refuse)
+        patch.setattr(write_modes, "replicate_and_wait", refuse)
         yield patch.undo
 
 
@@ -75,10 +77,10 @@ def test_unconfirmed_completion_is_confirmed_in_background(upload, named, cut_of
     with pytest.raises(WriteIndeterminate):
         complete(upload, named)
     cut_off()
-    multipart_uploads.settle()
+    multipart_uploads.replicate_completed_uploads()
     assert not EndedUpload.objects.get().is_confirmed
     EndedUpload.objects.update(ended_at=clock.utcnow() - timedelta(minutes=2))
-    multipart_uploads.settle()
+    multipart_uploads.replicate_completed_uploads()
     assert EndedUpload.objects.get().is_confirmed
 
 
@@ -88,7 +90,7 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     complete(upload, named)
     ended = {**multipart_uploads.describe(upload.upload_id)["ended"], "is_confirmed": False}
     EndedUpload.objects.all().delete()
-    gathered = multipart_uploads.Gathered(ended=ended)
+    gathered = multipart_uploads.MergedUpload(ended=ended)
     monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _: gathered)
     with pytest.raises(UploadSettling):
         repeat_completion(upload, named)
@@ -115,7 +117,7 @@ def test_ended_upload_is_kept_until_all_members_are_notified(upload, named):
     stored.forget_ended(before=tomorrow)
     assert EndedUpload.objects.exists()
     # A node that has left is told nothing more.
-    multipart_uploads.settle()
+    multipart_uploads.replicate_completed_uploads()
     stored.forget_ended(before=tomorrow)
     assert not EndedUpload.objects.exists()
 

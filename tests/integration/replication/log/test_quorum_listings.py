@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from replication.log.core.consistency_levels import make
+from replication.log.core.consistency_levels import make_consistency
 from replication.log.errors import ReadRefused
 from replication.log.writes import bucket_writes
 from replication.repair import catch_up, read_repair
@@ -30,7 +30,9 @@ def others(region, monkeypatch):
 
 @pytest.fixture
 def careful(bucket):
-    bucket_writes.save_consistency(bucket=bucket, wanted=make(read="quorum"), author="test")
+    bucket_writes.save_consistency(
+        bucket=bucket, wanted=make_consistency(read="quorum"), author="test"
+    )
     bucket.refresh_from_db()
     return bucket
 

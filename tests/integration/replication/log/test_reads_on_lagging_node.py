@@ -66,7 +66,7 @@ def test_up_to_date_node_does_not_query_peers(region, others, bucket, django_ass
 
 def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypatch):
     region.put(bucket, "k", "text")
-    others.answer = quorum_reads.answer(bucket, "k", "")
+    others.answer = quorum_reads.encode_key_response(bucket, "k", "")
     forget_key(bucket, "k")
     is_up_to_date()
     read_repair.note_frontiers("east-2", {FOREIGN: 9})

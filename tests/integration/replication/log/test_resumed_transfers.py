@@ -71,7 +71,7 @@ def wire(region, settings, monkeypatch):
         for first in range(start, start + length, 65_536):
             yield BODY[first : min(first + 65_536, start + length)]
 
-    monkeypatch.setattr(event_transport, "open_one", read)
+    monkeypatch.setattr(event_transport, "read_body_range", read)
     return Wire(settings.RS3GW_CLUSTER_SECRET)
 
 
@@ -79,14 +79,14 @@ def send(wire, lane, pieces):
     """Send the body in a turn that ends after so many pieces."""
     left = iter(range(pieces))
     sending = throttling.Flow(lane, None, lambda: next(left, None) is None)
-    with throttling.begin(sending):
+    with throttling.use_flow(sending):
         return event_transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
 
 
 def test_interrupted_transfer_resumes_at_last_offset(wire):
     lane = Lane.objects.create(destination_kind="member", destination="node-2")
     for _ in range(2):
-        with pytest.raises(throttling.Halted):
+        with pytest.raises(throttling.TransferInterrupted):
             send(wire, lane, 10)
     assert not blobs.has_file(SHA256)
 

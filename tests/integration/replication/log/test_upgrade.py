@@ -56,9 +56,9 @@ def peer(region, bucket, monkeypatch):
         lambda client, *words, **more: made.request(client, *words, **more),
     )
     monkeypatch.setattr(cluster_transport, "protocol_versions", {})
-    link_breakers.forget()
+    link_breakers.clear_cache()
     yield made
-    link_breakers.forget()
+    link_breakers.clear_cache()
 
 
 def send():
@@ -66,7 +66,7 @@ def send():
     past = clock.utcnow() - timedelta(seconds=1)
     PeerLink.objects.update(probe_at=past, probed_at=None)
     Lane.objects.update(next_attempt_at=None)
-    link_breakers.forget()
+    link_breakers.clear_cache()
     for pk in Lane.objects.values_list("pk", flat=True):
         drain.drain(pk)
 

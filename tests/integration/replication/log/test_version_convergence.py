@@ -159,7 +159,7 @@ def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num
         if entry.event.key
     ]
     records = bucket_records({str(bucket.incarnation)})
-    inline = backfill.inline_of(logged)
+    inline = backfill.inline_bodies_of(logged)
     ObjectVersion.objects.all().delete()
     with django_assert_max_num_queries(30):
         results = arrive(logged, records, inline)
@@ -178,7 +178,7 @@ def test_joining_node_copies_versions_and_their_attributes(node):
             for model in (ObjectVersion, VersionAttribute, RegisterRevision, Register, Bucket):
                 model.objects.all().delete()
             backfill._apply_snapshot(snapshot)
-            backfill.join_page(backfill.decode_batch(page))
+            backfill.merge_page(backfill.decode_batch(page))
             assert state() == expected
             assert VersionAttribute.objects.count() == 3
             raise Rolled

@@ -60,7 +60,7 @@ def link(region, settings):
 
 def coding(**options):
     rule = Rule(name="r", bucket="photos", region=THERE, **options)
-    return event_transport.coding_for([rule], pairing_keys.signing_secret(THERE))
+    return event_transport.encoding_for([rule], pairing_keys.signing_secret(THERE))
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
@@ -68,7 +68,7 @@ def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
     chunks = [text[i : i + 99_999] for i in range(0, len(text), 99_999)]
-    monkeypatch.setattr(event_transport, "open_one", lambda *_: iter(chunks))
+    monkeypatch.setattr(event_transport, "read_body_range", lambda *_: iter(chunks))
     sent = event_transport.send_bodies(
         link, [(body.sha256_hex, len(text))], coding=coding(encryption=is_encrypted)
     )
@@ -93,8 +93,8 @@ def test_encrypted_batch_is_applied(link):
 def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     noise = os.urandom(50_000)
     body = blobs.stage([noise])
-    monkeypatch.setattr(event_transport, "open_one", lambda *_: iter([noise]))
-    strange = event_transport.Coding(0, "q" * 43)
+    monkeypatch.setattr(event_transport, "read_body_range", lambda *_: iter([noise]))
+    strange = event_transport.StreamEncoding(0, "q" * 43)
     with pytest.raises(cluster_transport.PeerRefused, match="rotated"):
         event_transport.send_bodies(link, [(body.sha256_hex, len(noise))], coding=strange)
     body.discard()
@@ -102,8 +102,10 @@ def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
 
 
 def test_stream_is_not_encoded_unless_a_rule_requires_it():
-    assert event_transport.coding_for([None], "s") is None
+    assert event_transport.encoding_for([None], "s") is None
     assert (
-        event_transport.coding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s")
+        event_transport.encoding_for(
+            [Rule(name="r", bucket="b", region="r", compression=False)], "s"
+        )
         is None
     )

@@ -12,7 +12,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.electorate import Electorate
 from replication.log import bodies
-from replication.log.core.consistency_levels import make as make_consistency
+from replication.log.core.consistency_levels import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import CLAIM_KEY
 from replication.log.sending import link_breakers
@@ -130,12 +130,12 @@ def test_batch_delete_sends_all_deletes_before_waiting(region, bucket):
         elif len(held) == 3:
             held["a"].confirm(peer)
             held["b"].fail(peer)
-            held["c"].overtake(peer, ahead)
+            held["c"].record_newer(peer, ahead)
 
     region.on_push = answer_at_the_last
-    a, b, c = deletes = [object_writes.Delete(key) for key in "abc"]
+    a, b, c = deletes = [object_writes.DeleteRequest(key) for key in "abc"]
     object_writes.delete_objects(bucket, deletes)
-    assert a.result == c.result == object_writes.Deleted()
+    assert a.result == c.result == object_writes.DeleteResult()
     assert isinstance(b.result, WriteIndeterminate)
     assert region.pushed[-1].key == "c" and region.pushed[-1].hlc > ahead.hlc
 
@@ -155,7 +155,7 @@ def test_ack_from_member_with_new_disk_does_not_count(region, bucket):
         if peer == "east-3":
             write.fail(peer)
             return
-        write.take_back({peer})
+        write.revoke_ack({peer})
         write.confirm(peer)
 
     region.on_push = answer
@@ -166,7 +166,7 @@ def test_ack_from_member_with_new_disk_does_not_count(region, bucket):
 
 def test_write_is_indeterminate_when_only_body_lacks_quorum(region, bucket, monkeypatch):
     own = identity.load().node_id
-    monkeypatch.setattr(write_modes, "taker_ids", lambda *_: [own, "east-3"])
+    monkeypatch.setattr(write_modes, "write_target_ids", lambda *_: [own, "east-3"])
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
@@ -186,7 +186,7 @@ def test_write_is_restamped_above_newer_version_on_member(region, bucket):
 
     def overtake_once(write, peer):
         if len(region.pushed) == 1:
-            write.overtake(peer, ahead)
+            write.record_newer(peer, ahead)
         else:
             write.confirm(peer)
 
@@ -209,7 +209,7 @@ def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
         beaten = Newer(ahead, VectorClock({77: 3}))
         first = region.pushed[0]
         followed = replace(beaten, seen=VectorClock({78: 1, first.actor: first.seq}))
-        write.overtake(peer, beaten if len(region.pushed) == 1 else followed)
+        write.record_newer(peer, beaten if len(region.pushed) == 1 else followed)
 
     region.on_push = overtake
     put(bucket)
@@ -222,8 +222,8 @@ def test_write_is_not_restamped_above_later_local_write(region, bucket):
     def overtake_after_another(write, peer):
         region.on_push = lambda write, peer: write.confirm(peer)
         put(bucket, text="what followed")
-        region.on_push = lambda write, peer: write.overtake(peer, ahead)
-        write.overtake(peer, ahead)
+        region.on_push = lambda write, peer: write.record_newer(peer, ahead)
+        write.record_newer(peer, ahead)
 
     region.on_push = overtake_after_another
     put(bucket, text="first")
@@ -237,7 +237,7 @@ def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change)
     region.pushed.clear()
     ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock())
     region.on_push = lambda write, peer: (
-        write.overtake(peer, ahead) if len(region.pushed) == 1 else write.confirm(peer)
+        write.record_newer(peer, ahead) if len(region.pushed) == 1 else write.confirm(peer)
     )
     if change == "delete":
         object_writes.delete_object(bucket=bucket, key="k")
@@ -255,7 +255,7 @@ def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change)
 
 
 def test_write_is_indeterminate_after_restamp_limit(region, bucket):
-    region.on_push = lambda write, peer: write.overtake(
+    region.on_push = lambda write, peer: write.record_newer(
         peer, Newer(write.event.hlc + 1, VectorClock())
     )
     with pytest.raises(WriteIndeterminate):
@@ -283,9 +283,9 @@ def test_quorum_read_repairs_local_state_from_peers(region, bucket):
     bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("quorum", "quorum"))
     bucket = selectors.get_bucket("photos")
     put(bucket, "k", "old")
-    old = quorum_reads.state_of(bucket, "k")
+    old = quorum_reads.versions_batch(bucket, "k")
     put(bucket, "k", "new")
-    new = quorum_reads.answer(bucket, "k", "")
+    new = quorum_reads.encode_key_response(bucket, "k", "")
     # As if the newer write had never come here.
     bucket_rows.purge_versions(bucket, VectorClock({e.actor: e.seq for e in old.events}))
     region.answers = {"east-2": new, "east-3": None}
@@ -304,28 +304,28 @@ def test_quorum_read_is_refused_without_majority(region, bucket):
 
 def test_quorum_read_response_is_empty_when_digests_match(region, bucket):
     put(bucket)
-    digest = quorum_reads.digest_of(quorum_reads.state_of(bucket, "k"))
-    assert quorum_reads.answer(bucket, "k", digest) == b""
+    digest = quorum_reads.digest_of(quorum_reads.versions_batch(bucket, "k"))
+    assert quorum_reads.encode_key_response(bucket, "k", digest) == b""
     assert (
-        quorum_reads.answer(
-            None, "k", quorum_reads.digest_of(quorum_reads.state_of(bucket, "none"))
+        quorum_reads.encode_key_response(
+            None, "k", quorum_reads.digest_of(quorum_reads.versions_batch(bucket, "none"))
         )
         == b""
     )
     object_writes.set_attribute(
         bucket=bucket, key="k", version_id=None, name=TAGGING, value=lambda _: {"a": "1"}
     )
-    assert quorum_reads.answer(bucket, "k", digest) != b""
+    assert quorum_reads.encode_key_response(bucket, "k", digest) != b""
 
 
 def test_request_tracks_its_writes_for_session_token(region, bucket):
     written = request_ids.begin().written
     entry = put(bucket)
     assert written == {entry.actor: entry.seq}
-    assert quorum_reads.wait_for(session_tokens.parse_token(f"{entry.actor}:{entry.seq}"))
+    assert quorum_reads.wait_for_token(session_tokens.parse_token(f"{entry.actor}:{entry.seq}"))
     assert request_ids.begin().written == {}
     request_ids.end()
-    assert not quorum_reads.wait_for(session_tokens.parse_token("5:1"))
+    assert not quorum_reads.wait_for_token(session_tokens.parse_token("5:1"))
 
 
 def test_unresponsive_member_degrades_sync_bucket_to_async(region, bucket, monkeypatch):
@@ -333,7 +333,7 @@ def test_unresponsive_member_degrades_sync_bucket_to_async(region, bucket, monke
     bucket = selectors.get_bucket("photos")
     assert bucket_consistency.write_mode(bucket) == ReplicationMode.SYNCHRONOUS
     monkeypatch.setattr(
-        "replication.log.writes.bucket_consistency.silences_seconds", lambda: [31.0]
+        "replication.log.writes.bucket_consistency.downtimes_seconds", lambda: [31.0]
     )
     assert bucket_consistency.write_mode(bucket) == ReplicationMode.ASYNCHRONOUS
     assert bucket_consistency.degraded_buckets() == ["photos"]
@@ -349,14 +349,14 @@ def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
     elsewhere = frozenset({"east-2", "east-3", "east-4", "east-5"})
 
     def confirm(write, peer):
-        write.consider([elsewhere])
+        write.require_majorities([elsewhere])
         write.confirm(peer)
 
     region.on_push = confirm
     with pytest.raises(WriteIndeterminate):
         put(bucket)
     region.on_push = lambda write, peer: (
-        write.consider([elsewhere]) or [write.confirm(name) for name in (peer, "east-4")]
+        write.require_majorities([elsewhere]) or [write.confirm(name) for name in (peer, "east-4")]
     )
     put(bucket)
 
@@ -364,12 +364,12 @@ def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
 def test_member_lanes_are_woken_only_for_newly_failed_member(region, bucket, monkeypatch):
     rung = []
     monkeypatch.setattr(
-        write_modes.doorbell, "ring", lambda _, *, regions_only=False: rung.append(regions_only)
+        write_modes.notifier, "notify", lambda _, *, regions_only=False: rung.append(regions_only)
     )
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
     put(bucket, "fails now")
-    link_breakers.member_failed("east-3")
+    link_breakers.on_member_failed("east-3")
     put(bucket, "is known to have failed")
     assert rung == [False, True]

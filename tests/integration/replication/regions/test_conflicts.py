@@ -9,7 +9,7 @@ from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
 from replication.log import bodies, event_log
-from replication.log.entries import event_entry
+from replication.log.entries import entry_from_event
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.writes import bucket_writes
 from replication.manager import AdvancedReplicationManager
@@ -101,7 +101,7 @@ def test_keeping_a_version_resolves_conflict_and_replicates_decision(bucket, con
     assert body_of(bucket, "k") == b"mine"
     event = last_event()
     assert event.payload["settles"]["by"] == "anna"
-    assert event_entry(event, bucket).settles == kept.settles
+    assert entry_from_event(event, bucket).settles == kept.settles
     assert all(kept.context.covers(value.actor, value.seq) for value in record.values.all())
     record.refresh_from_db()
     assert (record.state, record.settled_by) == (ConflictState.RESOLVED, "anna")

@@ -158,9 +158,9 @@ def test_arrival_gossip_about_other_writers_is_ignored(region, photos):
 
 def test_another_members_progress_triggers_probe_of_region(region, photos):
     region.add("node-2", MEMBER)
-    link = link_breakers.of_region("eu-west-1")
+    link = link_breakers.region_key("eu-west-1")
     for _ in range(settings.RS3GW_BREAKER_FAILURES):
-        link_breakers.record(link, Outcome.UNREACHABLE, "the WAN is cut")
+        link_breakers.record_outcome(link, Outcome.UNREACHABLE, "the WAN is cut")
 
     def asked_after(through):
         version_status.save_from_gossip(

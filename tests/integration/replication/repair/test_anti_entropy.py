@@ -252,10 +252,10 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
         origin_region="eu-west-1", entry_sum=None
     )
     for key in ("k1", "k2", "k3"):
-        written = entries.entry_event(
+        written = entries.event_from_entry(
             selectors.find_entry(bucket, key), bucket, origin_region="eu-west-1"
         )
-        merge_copy(entries.event_entry(withdrawal(written, 5), bucket))
+        merge_copy(entries.entry_from_event(withdrawal(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = placed(9, is_here=True) if row.key == "k2" else row.placing
@@ -441,12 +441,12 @@ def test_malformed_anti_entropy_requests_return_400(node):
 
 def test_fetched_entries_include_inline_bodies(bucket):
     dots = list(ObjectVersion.objects.values_list("actor", "seq"))
-    batch = decode_batch(backfill.encode_dots(dots))
+    batch = decode_batch(backfill.encode_entries_by_dot(dots))
     assert len(batch.events) == 5
     assert sorted(batch.inline_bodies) == sorted(
         InlineBody.objects.values_list("sha256", flat=True)
     )
-    assert decode_batch(backfill.encode_dots([])).events == ()
+    assert decode_batch(backfill.encode_entries_by_dot([])).events == ()
 
 
 def test_tombstones_are_kept_during_comparison(bucket, peer):
@@ -454,6 +454,6 @@ def test_tombstones_are_kept_during_comparison(bucket, peer):
     [run] = comparison_jobs.start(author="olga")
     turn = Turn.take(run)
     assert comparison_jobs.why_tombstones_stay() == "indexes are being compared"
-    assert member_progress.why_tombstones_stay() == "indexes are being compared"
+    assert member_progress.tombstone_retention_reason() == "indexes are being compared"
     turn.release()
     assert comparison_jobs.why_tombstones_stay() == ""

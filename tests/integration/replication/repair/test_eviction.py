@@ -69,7 +69,7 @@ def test_member_over_outbox_limit_is_evicted_and_loses_its_lanes(three, bucket, 
     assert not Lane.objects.filter(destination="node-3").exists()
     lanes.ensure_lanes()
     assert not Lane.objects.filter(destination="node-3").exists()
-    assert member_progress.of_region().common.silent == ()
+    assert member_progress.region_progress().common.silent == ()
 
 
 def test_minority_partition_does_not_evict(region, bucket, settings):
@@ -118,13 +118,13 @@ def test_operator_can_evict_member_and_invalid_eviction_is_rejected(three):
 
 
 def test_evicted_or_removed_sender_is_outdated(three):
-    assert not member_progress.is_outdated("node-3")
+    assert not member_progress.is_evicted_or_removed("node-3")
     eviction.evict_member("node-3", reason="", author="olga")
-    assert member_progress.is_outdated("node-3")
+    assert member_progress.is_evicted_or_removed("node-3")
     Node.objects.filter(node_id="node-2").update(state="left")
     cluster_selectors.forget()
-    assert member_progress.is_outdated("node-2")
-    assert not member_progress.is_outdated("node-9")
+    assert member_progress.is_evicted_or_removed("node-2")
+    assert not member_progress.is_evicted_or_removed("node-9")
 
 
 def test_eviction_is_gossiped_and_ends_on_rejoin(three):

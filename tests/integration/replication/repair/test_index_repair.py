@@ -8,7 +8,7 @@ from django.conf import settings as django_settings
 from django.core.management import call_command
 from django.db import connection
 
-from replication.jobs.turns import work_on
+from replication.jobs.turns import run_turn
 from replication.log import bodies
 from replication.log.member_endpoints import ENTRIES_BY_DOT
 from replication.log.receiving import backfill
@@ -36,16 +36,16 @@ class Member:
     def remember(self, bucket):
         for version in ObjectVersion.objects.all():
             dot = version.actor, version.seq
-            self.entries[dot] = backfill.encode_dots([dot])
-            self.keys[version.key] = quorum_reads.answer(bucket, version.key, "")
+            self.entries[dot] = backfill.encode_entries_by_dot([dot])
+            self.keys[version.key] = quorum_reads.encode_key_response(bucket, version.key, "")
 
     def answer(self, node_id, path, body):
         asked = json.loads(body)
         if path == ENTRIES_BY_DOT.path:
             (dot,) = asked["dots"][:1]
-            found = self.entries.get(tuple(dot), backfill.encode_dots([]))
+            found = self.entries.get(tuple(dot), backfill.encode_entries_by_dot([]))
         else:
-            found = self.keys.get(asked["key"], quorum_reads.answer(None, "", ""))
+            found = self.keys.get(asked["key"], quorum_reads.encode_key_response(None, "", ""))
         return found
 
 
@@ -175,7 +175,7 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     member.remember(bucket)
     corrupt_column("metadata", entries[1].row_id)
     job = healing_jobs.start_scrub("test")
-    work_on(job)
+    run_turn(job)
     job = HealingJob.objects.get(pk=job.pk)
     assert (job.state, job.damaged_bodies) == ("done", 1)
     assert all_rows() == before

@@ -108,7 +108,7 @@ def test_tombstones_are_kept_while_a_node_joins(region, bucket):
     joiner = region.add("node-2", PEER, state="joining", is_member=False)
     put_and_delete(region, bucket)
     assert upkeep() == 0
-    assert member_progress.of_region().blocked_because == "node-2 is joining"
+    assert member_progress.region_progress().blocked_because == "node-2 is joining"
     joiner.delete()
     assert upkeep() == 1
 
@@ -118,7 +118,7 @@ def test_tombstone_is_kept_while_changes_are_in_flight(region, bucket):
     put_and_delete(region, bucket)
     region.say("node-2", frontiers={**_own(), PEER: 4})
     assert upkeep() == 0
-    assert "node-2 are on their way" in member_progress.of_region().blocked_because
+    assert "node-2 are on their way" in member_progress.region_progress().blocked_because
 
 
 def _own():
@@ -177,10 +177,12 @@ def test_purge_resumes_after_reaching_scan_limit(region, bucket, monkeypatch):
 
 
 def test_running_job_can_block_tombstone_purge(region, bucket, monkeypatch):
-    monkeypatch.setattr(member_progress, "why_tombstones_stay", lambda: "indexes are compared")
+    monkeypatch.setattr(
+        member_progress, "tombstone_retention_reason", lambda: "indexes are compared"
+    )
     put_and_delete(region, bucket)
     assert upkeep() == 0
-    assert member_progress.of_region().blocked_because == "indexes are compared"
+    assert member_progress.region_progress().blocked_because == "indexes are compared"
 
 
 def test_tombstone_is_kept_until_region_lane_passes_it(region, bucket):

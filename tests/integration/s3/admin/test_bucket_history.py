@@ -210,7 +210,7 @@ def from_europe(key, seq, **changes):
     old = selectors.find_version(bucket, key)
     changes.setdefault("context", old.context.with_dot(old.actor, old.seq))
     new = replace(old, actor=7 << 20, seq=seq, hlc=old.hlc + 1, **changes)
-    return entries.entry_event(new, bucket, origin_region="eu-west-1")
+    return entries.event_from_entry(new, bucket, origin_region="eu-west-1")
 
 
 def receive(event):
@@ -264,7 +264,7 @@ def test_admin_shows_downloads_and_restores_past_versions(console, s3, moment, v
     assert {name: archive.read(name).decode() for name in archive.namelist()} == THEN
     assert "3 objects" in console.post(page).text
     console.post(page, {"object": "b", "confirmed": ""})
-    turns.work_on(CopyJob.objects.get())
+    turns.run_turn(CopyJob.objects.get())
     assert contents(s3) == NOW | {"b": "old b"}
 
     viewer = get_user_model().objects.create_user("viewer", is_staff=True)

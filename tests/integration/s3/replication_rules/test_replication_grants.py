@@ -10,7 +10,7 @@ from django.apps import apps
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
@@ -57,7 +57,7 @@ def cloud(monkeypatch):
 @pytest.fixture
 def alice(db, monkeypatch, cloud):
     """An account with the bucket `app`, on a node that knows a region and an S3 endpoint."""
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     connect("eu")

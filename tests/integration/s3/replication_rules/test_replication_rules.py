@@ -4,7 +4,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.core.filters import ReplicationFilter
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
 from replication.regions.connections import region_writes
@@ -21,7 +21,7 @@ PAIRING_KEY = "k" * 40
 def photos(db, monkeypatch):
     """A versioned bucket of a node that knows one remote region."""
     # There is no worker to ring for, and the bell's thread would keep a connection.
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
     add_region("eu-west-1")

@@ -12,7 +12,7 @@ from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
 from replication.log import bodies
-from replication.log.core.body_placement import Verdict
+from replication.log.core.body_placement import BodyAction
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import body_checks, scrub
@@ -196,7 +196,7 @@ def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch)
 
     watch_s3(monkeypatch, before=ask)
     assert bodies.has_body(small.sha256)
-    assert body_checks.verdict_of(small.sha256, 5) == Verdict.KEEP
+    assert body_checks.verdict_of(small.sha256, 5) == BodyAction.KEEP
     assert b"".join(open_held(small.sha256).read(1, 3)) == b"mal"
     assert read(small) == b"small"
 

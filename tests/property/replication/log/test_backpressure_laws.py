@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 from replication.log.core.backpressure import (
     DELAY_SECONDS_MAX,
     Backlog,
+    BackpressureDecision,
     BackpressureLimits,
     BackpressurePolicy,
-    Pressure,
-    decide,
+    decide_backpressure,
     limits_from_json,
 )
 
@@ -20,7 +20,7 @@ policies = st.sampled_from(list(BackpressurePolicy))
 
 @given(backlogs)
 def test_without_a_policy_no_write_is_delayed_or_refused(backlog):
-    pressure = decide(backlog, BackpressureLimits())
+    pressure = decide_backpressure(backlog, BackpressureLimits())
     assert not pressure.is_refused
     assert pressure.delay_seconds == 0
     assert pressure.exceeds_soft_limit == (backlog.age_seconds > 60 or backlog.events > 10_000)
@@ -29,7 +29,7 @@ def test_without_a_policy_no_write_is_delayed_or_refused(backlog):
 @given(backlogs, policies)
 def test_below_the_hard_limits_nothing_is_slowed(backlog, policy):
     limits = BackpressureLimits(policy=policy)
-    pressure = decide(backlog, limits)
+    pressure = decide_backpressure(backlog, limits)
     is_over = backlog.age_seconds > 600 or backlog.events > 100_000
     assert pressure.is_refused == (is_over and policy is BackpressurePolicy.REJECT)
     assert (pressure.delay_seconds > 0) == (is_over and policy is BackpressurePolicy.DELAY)
@@ -41,7 +41,7 @@ def test_backpressure_is_monotonic_in_backlog(one, other, policy):
     greater = Backlog(
         age_seconds=max(one.age_seconds, other.age_seconds), events=max(one.events, other.events)
     )
-    less, more = decide(one, limits), decide(greater, limits)
+    less, more = decide_backpressure(one, limits), decide_backpressure(greater, limits)
     assert less.delay_seconds <= more.delay_seconds <= DELAY_SECONDS_MAX
     assert less.exceeds_soft_limit <= more.exceeds_soft_limit
     assert less.is_refused <= more.is_refused
@@ -49,9 +49,11 @@ def test_backpressure_is_monotonic_in_backlog(one, other, policy):
 
 def test_delay_is_proportional_to_excess_over_limit():
     limits = BackpressureLimits(policy=BackpressurePolicy.DELAY)
-    half = decide(Backlog(age_seconds=900), limits)
-    assert half == Pressure(exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX / 2)
-    assert decide(Backlog(events=200_000), limits).delay_seconds == DELAY_SECONDS_MAX
+    half = decide_backpressure(Backlog(age_seconds=900), limits)
+    assert half == BackpressureDecision(
+        exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX / 2
+    )
+    assert decide_backpressure(Backlog(events=200_000), limits).delay_seconds == DELAY_SECONDS_MAX
 
 
 def test_unset_bucket_limits_fall_back_to_cluster_defaults():

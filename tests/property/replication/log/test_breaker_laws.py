@@ -13,11 +13,11 @@ from replication.log.core.circuit_breaker import (
     BreakerState,
     Outcome,
     Permission,
-    after_message,
+    after_inbound_message,
     begin_probe,
     forced,
     outcome_of_status,
-    record,
+    record_outcome,
     with_early_probe,
 )
 
@@ -38,7 +38,7 @@ def after(history, breaker=None, *, seed=1, now=1000.0):
             continue
         if permission is Permission.PROBE:
             breaker = begin_probe(breaker, now=now, limits=LIMITS)
-        breaker = record(breaker, outcome, now=now, rng=rng, limits=LIMITS, reason="why")
+        breaker = record_outcome(breaker, outcome, now=now, rng=rng, limits=LIMITS, reason="why")
     return breaker, now
 
 
@@ -67,7 +67,7 @@ def test_successful_probe_closes_and_resets_breaker(history):
     breaker, now = after(history)
     now += LIMITS.open_seconds_max + 1
     probing = begin_probe(breaker, now=now, limits=LIMITS)
-    closed = record(probing, Outcome.OK, now=now, rng=random.Random(1), limits=LIMITS)
+    closed = record_outcome(probing, Outcome.OK, now=now, rng=random.Random(1), limits=LIMITS)
     assert closed == Breaker(since=now)
 
 
@@ -86,7 +86,7 @@ def test_each_failed_probe_waits_longer_up_to_the_cap(probes):
         now = breaker.probe_at
         probing = begin_probe(breaker, now=now, limits=LIMITS)
         rng = random.Random(seed)
-        breaker = record(probing, Outcome.UNREACHABLE, now=now, rng=rng, limits=LIMITS)
+        breaker = record_outcome(probing, Outcome.UNREACHABLE, now=now, rng=rng, limits=LIMITS)
         waits.append(breaker.probe_at - now)
     for index, wait_seconds in enumerate(waits, start=2):
         ceiling = min(LIMITS.open_seconds_max, LIMITS.open_seconds * 2.0**index)
@@ -125,7 +125,7 @@ def test_fatal_outcome_opens_breaker_immediately():
 def test_message_from_destination_advances_probe_but_never_closes_breaker(history, later):
     breaker, now = after(history)
     now += later
-    heard = after_message(breaker, now=now, limits=LIMITS)
+    heard = after_inbound_message(breaker, now=now, limits=LIMITS)
     assert heard.state is breaker.state
     assert heard.probe_at <= breaker.probe_at
     if breaker.state is BreakerState.OPEN and breaker.cause is Outcome.UNREACHABLE:
@@ -136,8 +136,13 @@ def test_message_from_destination_advances_probe_but_never_closes_breaker(histor
 
 def test_early_probes_are_rate_limited():
     breaker = begin_probe(opened(), now=1000.0, limits=LIMITS)
-    failed = record(breaker, Outcome.UNREACHABLE, now=1000.0, rng=random.Random(1), limits=LIMITS)
-    assert after_message(failed, now=1000.1, limits=LIMITS).probe_at == 1000.0 + LIMITS.hint_seconds
+    failed = record_outcome(
+        breaker, Outcome.UNREACHABLE, now=1000.0, rng=random.Random(1), limits=LIMITS
+    )
+    assert (
+        after_inbound_message(failed, now=1000.1, limits=LIMITS).probe_at
+        == 1000.0 + LIMITS.hint_seconds
+    )
     assert with_early_probe(opened(Outcome.FAILED), now=1005.0, limits=LIMITS).probe_at == 1005.0
 
 
@@ -155,7 +160,7 @@ def test_operator_override_takes_precedence_until_it_expires(history, more, wish
 @given(histories)
 def test_late_response_does_not_close_open_breaker(history):
     breaker = opened()
-    late = record(breaker, Outcome.OK, now=1001.0, rng=random.Random(1), limits=LIMITS)
+    late = record_outcome(breaker, Outcome.OK, now=1001.0, rng=random.Random(1), limits=LIMITS)
     assert late.state is BreakerState.OPEN
     assert late.probe_at == breaker.probe_at
 

@@ -10,18 +10,18 @@ from replication.log.core.batch_results import (
     DELIVERED_CODES,
     LANE_BACK_OFF_CAP_SECONDS,
     UNFINISHED_CODE,
-    Sent,
+    SentEvent,
+    classify_results,
     lane_back_off,
     plan_batch,
     plan_transfer,
-    settle,
 )
 from replication.log.core.batch_size_and_backoff import ATTEMPTS_MAX, CAP_SECONDS, back_off_seconds
 from replication.log.core.envelope import ItemResult
 
 CODES = [*sorted(DELIVERED_CODES), "need_body", "retry", "parked", "a code of the future"]
 batches = st.lists(st.tuples(st.integers(1, 3), st.integers(1, 50)), unique=True, max_size=12).map(
-    lambda dots: [Sent(index + 1, *dot) for index, dot in enumerate(dots)]
+    lambda dots: [SentEvent(index + 1, *dot) for index, dot in enumerate(dots)]
 )
 
 
@@ -31,7 +31,7 @@ def batch_outcome(batch, codes, attempts=None, reason="why"):
         for sent, code in zip(batch, codes, strict=False)
         if code is not None
     ]
-    return settle(
+    return classify_results(
         batch,
         results,
         cursor=len(batch),
@@ -95,7 +95,7 @@ def test_results_for_other_events_are_ignored(batch, others):
         for sent in others
         if (sent.actor, sent.seq) not in mine
     ]
-    done = settle(batch, strangers, cursor=0, attempts={}, now=0.0, rng=random.Random(1))
+    done = classify_results(batch, strangers, cursor=0, attempts={}, now=0.0, rng=random.Random(1))
     assert done.acked == ()
 
 

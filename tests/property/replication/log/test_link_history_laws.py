@@ -5,12 +5,12 @@ import math
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.link_figures import Ages, Figures, in_a_row, together
+from replication.core.link_figures import AgeHistogram, LinkStats, combine_links, combine_spans
 
 seconds = st.floats(min_value=0.0, max_value=1e7)
 counts = st.integers(min_value=0, max_value=10**12)
 figures = st.builds(
-    Figures,
+    LinkStats,
     p50_seconds=st.none() | seconds,
     p95_seconds=st.none() | seconds,
     oldest_seconds=seconds,
@@ -23,7 +23,7 @@ figures = st.builds(
 
 @given(st.lists(seconds, min_size=1, max_size=200), st.floats(min_value=0.01, max_value=1.0))
 def test_percentile_is_accurate_to_five_percent(ages_seconds, share):
-    ages = Ages()
+    ages = AgeHistogram()
     for age_seconds in ages_seconds:
         ages.add(age_seconds)
     exact = sorted(ages_seconds)[math.ceil(share * len(ages_seconds)) - 1]
@@ -32,7 +32,7 @@ def test_percentile_is_accurate_to_five_percent(ages_seconds, share):
 
 @given(st.lists(seconds, max_size=50), st.lists(seconds, max_size=50))
 def test_merged_histograms_equal_single_histogram(left, right):
-    apart, rest, whole = Ages(), Ages(), Ages()
+    apart, rest, whole = AgeHistogram(), AgeHistogram(), AgeHistogram()
     for counter, ages_seconds in ((apart, left), (rest, right), (whole, left + right)):
         for age_seconds in ages_seconds:
             counter.add(age_seconds)
@@ -42,7 +42,7 @@ def test_merged_histograms_equal_single_histogram(left, right):
 
 @given(st.lists(figures, min_size=1, max_size=15))
 def test_rollup_keeps_maximum_lag_and_backlog(spans):
-    whole = in_a_row(spans)
+    whole = combine_spans(spans)
     assert whole.lag_seconds == max(
         (span.lag_seconds for span in spans if span.lag_seconds is not None), default=None
     )
@@ -54,11 +54,11 @@ def test_rollup_keeps_maximum_lag_and_backlog(spans):
 
 @given(st.lists(figures, max_size=15))
 def test_combined_lag_is_that_of_slowest_link(links):
-    whole = together(links)
+    whole = combine_links(links)
     assert whole.parked == sum(link.parked for link in links)
     assert (whole.lag_seconds or 0) == max((link.lag_seconds or 0 for link in links), default=0)
 
 
 def test_idle_link_has_no_lag():
-    assert Figures().lag_seconds is None
-    assert Ages().percentile(0.5) is None
+    assert LinkStats().lag_seconds is None
+    assert AgeHistogram().percentile(0.5) is None

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from replication.log.core.link_report_format import (
     LinkStatus,
     ReportedLink,
+    aggregate_region_links,
     links_from_json,
-    of_region,
 )
 
 names = st.text(min_size=1, max_size=63)
@@ -54,7 +54,7 @@ def test_arbitrary_link_report_is_valid_or_rejected(told):
 def test_region_report_omits_errors_and_undisclosed_destinations(nodes):
     mine = [word for said in nodes for word in said if word.kind == "region"]
     may_know = frozenset(word.destination for word in mine[::2])
-    told = of_region(nodes, may_know)
+    told = aggregate_region_links(nodes, may_know)
     assert {word.destination for word in told} == may_know
     assert all(word.problem == "" for word in told)
     known = [word for word in mine if word.destination in may_know]

@@ -6,11 +6,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from replication.log.core.applied_by_all import (
-    Limits,
+    BacklogLimits,
     MemberProgress,
+    collectable_siblings,
     common_progress,
-    exceeded,
-    forgettable,
+    exceeded_limit,
     may_evict,
     ranges_of,
     remote_writers,
@@ -71,7 +71,7 @@ class Replica:
 
     def forget(self):
         found = self.cut()
-        gone = forgettable(self.values, found.is_settled)
+        gone = collectable_siblings(self.values, found.is_settled)
         self.values = tuple(value for value in self.values if value not in gone)
 
     def shown(self):
@@ -177,7 +177,7 @@ values = st.lists(
 
 @given(values, st.sets(st.integers(0, 4)))
 def test_purging_siblings_does_not_change_visible_version(siblings, settled):
-    going = forgettable(siblings, lambda s: siblings.index(s) in settled)
+    going = collectable_siblings(siblings, lambda s: siblings.index(s) in settled)
     before = winner(siblings)
     after = winner([s for s in siblings if s not in going])
     shown = None if before is None or before.is_tombstone else before
@@ -221,7 +221,9 @@ def test_ranges_contain_exactly_their_numbers_and_are_never_adjacent(numbers):
 
 @given(st.integers(0, 9), st.integers(0, 9))
 def test_unset_limits_are_never_exceeded(limit, waiting):
-    beyond = exceeded(Limits(events=limit), events=waiting, size_bytes=10**15, age_seconds=10**9)
+    beyond = exceeded_limit(
+        BacklogLimits(events=limit), events=waiting, size_bytes=10**15, age_seconds=10**9
+    )
     assert bool(beyond) == (0 < limit < waiting)
 
 

@@ -44,7 +44,7 @@ def test_acks_from_member_that_lost_its_disk_never_count(needed, acks, lost):
     tracker = AckTracker(needed=needed, members=["a", "b", "c", "d"])
     for node in acks:
         tracker.ack(node)
-    tracker.take_back(lost)
+    tracker.revoke_ack(lost)
     tracker.ack(lost)
     assert tracker.acked_count == len(set(acks) - {lost, "stranger"})
 

@@ -8,7 +8,7 @@ from replication.log.core.batch_size_and_backoff import (
     Window,
     after_batch,
     after_busy,
-    recovering,
+    recovery_window,
 )
 
 LIMITS = RampLimits()
@@ -16,7 +16,7 @@ steps = st.lists(st.tuples(st.floats(0, 10), st.sampled_from(["quick", "slow", "
 
 
 def played(moves, window=None):
-    window, now = window or recovering(now=0.0, limits=LIMITS), 0.0
+    window, now = window or recovery_window(now=0.0, limits=LIMITS), 0.0
     for gap, what in moves:
         now += gap
         if what == "busy":
@@ -69,5 +69,5 @@ def test_slow_batches_do_not_widen_window(moves):
 
 
 def test_recovered_destination_starts_with_a_tenth_of_the_window():
-    window = recovering(now=5.0, limits=LIMITS)
+    window = recovery_window(now=5.0, limits=LIMITS)
     assert (window.of(500), Window().of(500)) == (50, 500)

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from replication.log.core.bandwidth_shares import (
     BURST_SECONDS,
     WEIGHTS,
-    Bound,
-    Level,
+    ActiveLimit,
+    LimitState,
     Traffic,
     refilled,
     take,
@@ -34,7 +34,7 @@ transfers = st.lists(
 
 def run(transfers, link_rate, rule_rate):
     """Let transfers take and wait as a node does; return (time, size, class, bounds) of chunks."""
-    link, rule = Bound("link", link_rate), Bound("rule", rule_rate)
+    link, rule = ActiveLimit("link", link_rate), ActiveLimit("rule", rule_rate)
     levels, sent = {}, []
     queue = [(start, i, None) for i, (_, _, _, start) in enumerate(transfers)]
     left = [list(sizes) for _, _, sizes, _ in transfers]
@@ -94,7 +94,7 @@ def test_transfers_use_the_full_bandwidth_limit(transfers, rate):
 def test_every_waiting_traffic_class_gets_its_weighted_share(owing, rate, seconds):
     levels = {}
     for traffic in owing:
-        levels, _ = take(levels, [Bound("link", rate)], traffic, 1e9, now=0.0)
+        levels, _ = take(levels, [ActiveLimit("link", rate)], traffic, 1e9, now=0.0)
     after = refilled(levels["link"], rate, seconds)
     weights = sum(WEIGHTS[traffic] for traffic in owing)
     for traffic in owing:
@@ -104,14 +104,14 @@ def test_every_waiting_traffic_class_gets_its_weighted_share(owing, rate, second
 
 @given(rates, st.floats(-1e6, 1e6), st.floats(-1e6, 1e6))
 def test_clock_jump_neither_stalls_traffic_nor_lifts_limit(rate, before, after):
-    level = refilled(Level(updated_at=before), rate, after)
+    level = refilled(LimitState(updated_at=before), rate, after)
     assert 0 <= level.saved_bytes <= rate * BURST_SECONDS
     later = max(after, level.updated_at) + 10
     assert refilled(level, rate, later).saved_bytes == rate * BURST_SECONDS
 
 
 def test_small_change_overtakes_waiting_large_body():
-    bounds = [Bound("link", 1_000.0)]
+    bounds = [ActiveLimit("link", 1_000.0)]
     levels, _ = take({}, bounds, Traffic.BULK, 1e9, now=0.0)
     levels, tickets = take(levels, bounds, Traffic.CHANGES, 100, now=0.0)
     assert wait_seconds(levels, bounds, Traffic.CHANGES, tickets, now=0.0) < 0.11

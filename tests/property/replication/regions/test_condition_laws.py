@@ -7,7 +7,7 @@ in its name that reads back as another tag; `is not` of two conditions taken as 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.core.filters import Facts, ReplicationFilter
+from replication.core.filters import ObjectProperties, ReplicationFilter
 from replication.regions.rules.core.filter_conditions import (
     Condition,
     Conditions,
@@ -43,7 +43,7 @@ nested = st.recursive(
     max_leaves=5,
 )
 facts = st.builds(
-    Facts,
+    ObjectProperties,
     key=short,
     tags=pairs,
     metadata=pairs,

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from replication.core.digest import Cause, Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Rule, by_rank, choose, matches_more
+from replication.core.rules import Rule, choose_rule, may_select_more, sort_by_priority
 from replication.regions.core.copy_comparison import Answer, judge, sum_of
 
 KEYS = st.sampled_from(["a", "a/b", "b", "c", "d"])
@@ -78,13 +78,13 @@ def test_highest_ranked_matching_rule_is_chosen(rules, event):
         in_reach = rule.bucket == event.bucket and event.hlc >= rule.since_hlc
         return in_reach and rule.filter.matches(event.key, {})
 
-    wanted = [rule for rule in by_rank(rules) if matches(rule)]
-    chosen = choose(by_rank(rules), event, own_region="east")
+    wanted = [rule for rule in sort_by_priority(rules) if matches(rule)]
+    chosen = choose_rule(sort_by_priority(rules), event, own_region="east")
     assert chosen == (wanted[0] if wanted and event.origin_region == "east" else None)
 
 
 @given(RULES, RULES, EVENTS)
 def test_rule_that_is_not_widened_selects_no_new_events(former, later, event):
     for old, new in zip(former, later, strict=False):
-        if not matches_more(old, new) and choose([new], event, own_region="east"):
-            assert choose([old], event, own_region="east")
+        if not may_select_more(old, new) and choose_rule([new], event, own_region="east"):
+            assert choose_rule([old], event, own_region="east")

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.filters import DEPTH_MAX, Facts, ReplicationFilter
+from replication.core.filters import DEPTH_MAX, ObjectProperties, ReplicationFilter
 
 names = st.sampled_from(["tier", "replicate", "a"])
 values = st.sampled_from(["premium", "true", ""])
@@ -13,7 +13,12 @@ tag_sets = st.dictionaries(names, values, max_size=3)
 sizes = st.integers(0, 5)
 types = st.sampled_from(["image/png", "image/jpeg", "text/plain", "text/plain; charset=utf-8"])
 facts = st.builds(
-    Facts, key=keys, tags=tag_sets, size_bytes=sizes, content_type=types, metadata=tag_sets
+    ObjectProperties,
+    key=keys,
+    tags=tag_sets,
+    size_bytes=sizes,
+    content_type=types,
+    metadata=tag_sets,
 )
 single = st.one_of(
     keys.map(ReplicationFilter.prefix),
@@ -86,8 +91,10 @@ def test_every_matching_key_starts_with_fixed_prefix(wanted, known):
 
 @given(filters, facts, tag_sets)
 def test_filter_without_tag_conditions_ignores_tags(wanted, known, tags):
-    if not wanted.looks_at_tags():
-        other = Facts(**{n: getattr(known, n) for n in Facts.__slots__} | {"tags": tags})
+    if not wanted.depends_on_tags():
+        other = ObjectProperties(
+            **{n: getattr(known, n) for n in ObjectProperties.__slots__} | {"tags": tags}
+        )
         assert wanted.accepts(other) == wanted.accepts(known)
 
 

@@ -9,10 +9,10 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import (
     OnExit,
     Rule,
-    by_rank,
-    choose,
-    choose_leaving,
-    facts_of,
+    choose_removal_rule,
+    choose_rule,
+    object_properties,
+    sort_by_priority,
 )
 from replication.regions.transforms.core.event_rewriting import (
     BadTransform,
@@ -72,7 +72,7 @@ def test_incarnation_mapping_between_regions_is_reversible(life, here, there):
 def test_highest_priority_matching_rule_is_chosen(found, key, rng):
     shuffled = list(found)
     rng.shuffle(shuffled)
-    chosen = choose(by_rank(shuffled), event(key=key), own_region=HERE)
+    chosen = choose_rule(sort_by_priority(shuffled), event(key=key), own_region=HERE)
     matching = [r for r in found if r.is_enabled and key.startswith(r.filter.key_prefix)]
     assert chosen == max(matching, key=lambda r: (r.priority, -ord(r.name)), default=None)
 
@@ -80,8 +80,8 @@ def test_highest_priority_matching_rule_is_chosen(found, key, rng):
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys)
 def test_change_is_never_sent_back_to_its_origin_region(found, key):
     written_there = event(key=key, origin_region=THERE)
-    assert choose(found, written_there, own_region=HERE) is None
-    assert choose_leaving(found, written_there, own_region=HERE) is None
+    assert choose_rule(found, written_there, own_region=HERE) is None
+    assert choose_removal_rule(found, written_there, own_region=HERE) is None
 
 
 @given(st.lists(keys, unique=True), st.text("ab/", max_size=3), st.text("ab/", max_size=3))
@@ -134,7 +134,7 @@ def test_copy_is_removed_and_restored_as_same_version(version, hides, decided):
         assert getattr(away, name) == getattr(again, name) == getattr(sent, name)
     assert away.kind != EventKind.PUT_OBJECT
     assert again.kind == EventKind.PUT_OBJECT
-    assert facts_of(away) == facts_of(sent)
+    assert object_properties(away) == object_properties(sent)
     assert is_away(away.payload["placed"])
     assert away.payload["placed"] < again.payload["placed"]
 
@@ -149,16 +149,16 @@ def test_tag_change_before_rule_edit_removes_no_copy():
         places_since_ms=100,
     )
     tagging = {"kind": EventKind.PUT_OBJECT_TAGGING, "payload": {"value": {}}}
-    assert choose_leaving([rule], event(**tagging, hlc=100 << 16), own_region=HERE) == rule
-    assert choose_leaving([rule], event(**tagging, hlc=99 << 16), own_region=HERE) is None
+    assert choose_removal_rule([rule], event(**tagging, hlc=100 << 16), own_region=HERE) == rule
+    assert choose_removal_rule([rule], event(**tagging, hlc=99 << 16), own_region=HERE) is None
 
 
 @given(st.lists(rules, max_size=3, unique_by=lambda rule: rule.name), rules, keys)
 def test_edited_rule_abandons_only_objects_that_no_rule_matches(ranked, former, key):
     sent = event(key=key)
     found = choose_former([former], ranked, sent, own_region=HERE)
-    is_meant = any(rule.filter.accepts(facts_of(sent)) for rule in ranked)
-    was_sent = former.is_enabled and former.filter.accepts(facts_of(sent))
+    is_meant = any(rule.filter.accepts(object_properties(sent)) for rule in ranked)
+    was_sent = former.is_enabled and former.filter.accepts(object_properties(sent))
     assert found == (former if was_sent and not is_meant else None)
 
 

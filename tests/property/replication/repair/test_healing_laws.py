@@ -13,19 +13,19 @@ from hypothesis import strategies as st
 
 from cluster.core.placement import SHARDS
 from replication.log.core.body_placement import (
+    LastScan,
     Load,
     NodeView,
     Plan,
-    WalkHistory,
     confirms_copy,
-    loads,
+    load_by_member,
     make_plan,
     may_drop,
-    moves,
-    next_walk,
+    next_scan,
+    planned_moves,
     violations,
     with_weight,
-    without,
+    without_member,
 )
 
 NAMES = [f"node-{number}" for number in range(6)]
@@ -153,9 +153,9 @@ def test_move_brings_every_shard_to_its_new_holders(nodes, factor):
     before = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     after = with_weight(before, nodes[0].node_id, 0.0)
     shards = {shard: Load(1, 10) for shard in range(0, SHARDS, 64)}
-    held, wanted = loads(shards, before, factor), loads(shards, after, factor)
+    held, wanted = load_by_member(shards, before, factor), load_by_member(shards, after, factor)
     for node_id, load in wanted.items():
-        gained = sum(m.load.bodies for m in moves(shards, before, after, factor)
+        gained = sum(m.load.bodies for m in planned_moves(shards, before, after, factor)
                      if m.taker == node_id)  # fmt: skip
         if any(held[name].bodies for name in held):
             assert held[node_id].bodies + gained >= load.bodies
@@ -165,7 +165,7 @@ def test_move_brings_every_shard_to_its_new_holders(nodes, factor):
 @given(regions(), st.integers(0, 4))
 def test_unchanged_plan_moves_no_shards(nodes, factor):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
-    assert moves({1: Load(1, 1)}, plan, plan, factor) == []
+    assert planned_moves({1: Load(1, 1)}, plan, plan, factor) == []
 
 
 @given(regions(), st.integers(1, 4))
@@ -182,10 +182,10 @@ def test_placement_violations_are_always_reported(nodes, factor):
 @given(regions())
 def test_plan_triggers_one_walk_then_only_periodic_audits(nodes):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
-    assert next_walk(WalkHistory(), plan, now=0.0, interval_seconds=60)
-    done = WalkHistory(plan_key=plan.key(), given_up=plan.given_up, ended_at=10.0)
-    assert next_walk(done, plan, now=69.0, interval_seconds=60) is None
-    assert next_walk(done, plan, now=70.0, interval_seconds=60)[0] == "audit"
-    other = without(plan, plan.members[0].node_id) if plan.members else Plan(members=())
+    assert next_scan(LastScan(), plan, now=0.0, interval_seconds=60)
+    done = LastScan(plan_key=plan.key(), given_up=plan.given_up, ended_at=10.0)
+    assert next_scan(done, plan, now=69.0, interval_seconds=60) is None
+    assert next_scan(done, plan, now=70.0, interval_seconds=60)[0] == "audit"
+    other = without_member(plan, plan.members[0].node_id) if plan.members else Plan(members=())
     if other.key() != plan.key():
-        assert next_walk(done, other, now=11.0, interval_seconds=60)
+        assert next_scan(done, other, now=11.0, interval_seconds=60)

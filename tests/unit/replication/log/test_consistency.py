@@ -8,8 +8,8 @@ from replication.log.core.consistency_levels import (
     BadConsistency,
     Consistency,
     ReadMode,
-    effective_write,
-    make,
+    effective_write_mode,
+    make_consistency,
     parse,
 )
 
@@ -42,7 +42,7 @@ def test_consistency_setting_round_trips_through_text(wanted):
 )
 def test_invalid_consistency_values_are_rejected(values, reason):
     with pytest.raises(BadConsistency, match=reason):
-        make(*values)
+        make_consistency(*values)
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"write": 1}', '{"write":"x","read":"local"}'])
@@ -62,8 +62,8 @@ def test_malformed_consistency_text_is_rejected(text):
 )
 def test_synchronous_bucket_degrades_after_configured_timeout(after, silences, mode):
     wanted = Consistency(write=SYNC, degrade_after_seconds=after)
-    assert effective_write(wanted, QUORUM, silences) == mode
+    assert effective_write_mode(wanted, QUORUM, silences) == mode
 
 
 def test_bucket_without_write_mode_uses_default():
-    assert effective_write(DEFAULT, QUORUM, [9999.0]) == QUORUM
+    assert effective_write_mode(DEFAULT, QUORUM, [9999.0]) == QUORUM

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log.core.batch_results import ParkPlan, RetryPlan, Settlement
+from replication.log.core.batch_results import BatchOutcome, ParkPlan, RetryPlan
 from replication.log.event_log import LogEntry
 from replication.log.sending import deliveries
 from replication.models import Lane
@@ -33,7 +33,7 @@ def lines(caplog):
         with caplog.at_level("INFO", "replication.log.sending.deliveries"):
             caplog.clear()
             deliveries.log_sent(
-                LANE, dict(enumerate(chosen, 1)), Settlement(**plain | settled), clock.monotonic()
+                LANE, dict(enumerate(chosen, 1)), BatchOutcome(**plain | settled), clock.monotonic()
             )
         requests = [request_ids.request_of(one.event.event_id) for one in chosen]
         return requests, [(record.message, record.fields) for record in caplog.records]

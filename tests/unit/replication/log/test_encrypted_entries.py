@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log.entries import entry_event, event_bodies, event_entry
+from replication.log.entries import entry_from_event, event_bodies, event_from_entry
 from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.models import Bucket
@@ -39,7 +39,7 @@ def entry_of(encryption, parts=(), size_bytes=100_000):
 
 
 def sent(entry):
-    wire = json.dumps(entry_event(entry, BUCKET, origin_region="r").to_wire())
+    wire = json.dumps(event_from_entry(entry, BUCKET, origin_region="r").to_wire())
     return ReplicationEvent.from_wire(json.loads(wire))
 
 
@@ -47,7 +47,7 @@ def sent(entry):
 @pytest.mark.parametrize("parts", [(), PARTS], ids=["whole", "parts"])
 def test_encrypted_entry_round_trips_through_event(encryption, parts):
     entry = entry_of(encryption, parts)
-    assert event_entry(sent(entry), BUCKET) == replace(entry, origin_region="r")
+    assert entry_from_event(sent(entry), BUCKET) == replace(entry, origin_region="r")
 
 
 @pytest.mark.parametrize("size_bytes", [0, 1, 65_536, 65_537, 100_000])

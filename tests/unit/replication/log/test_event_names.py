@@ -1,9 +1,9 @@
 """How logs name changes."""
 
-from replication.log.core.envelope import names_of
+from replication.log.core.envelope import format_dot_ranges
 
 
 def test_consecutive_changes_are_named_as_one_range():
     dots = [(256, 7), (256, 8), (256, 9), (512, 1), (256, 10), (256, 12), (256, 12)]
-    assert names_of(dots) == ["256.7-9", "512.1", "256.10", "256.12", "256.12"]
-    assert names_of([]) == []
+    assert format_dot_ranges(dots) == ["256.7-9", "512.1", "256.10", "256.12", "256.12"]
+    assert format_dot_ranges([]) == []

@@ -9,9 +9,9 @@ from replication.core.failure_causes import (
     CATALOGUE,
     Cause,
     Page,
-    advice_on,
+    advice_for,
     explain,
-    read,
+    parse_refusal,
     reason_text,
 )
 from replication.log.core.circuit_breaker import Outcome
@@ -53,14 +53,17 @@ def test_no_change_is_refused_without_a_cause():
 
 
 def test_failure_reason_round_trips_through_text():
-    assert read(f"parked {reason_text(Cause.CLOCK_SKEW, 'its clock is 9 s ahead')}") == (
+    assert parse_refusal(f"parked {reason_text(Cause.CLOCK_SKEW, 'its clock is 9 s ahead')}") == (
         Cause.CLOCK_SKEW,
         "its clock is 9 s ahead",
     )
-    assert read(f"parked {reason_text(Cause.NOT_SHARED)}") == (Cause.NOT_SHARED, "")
-    assert read("need_body 0a1b") == (Cause.BODY_MISSING, "")
-    assert read("no answer") == (Cause.NO_ANSWER, "")
-    assert read("parked a_later_release: says this") == (Cause.OTHER, "a_later_release: says this")
+    assert parse_refusal(f"parked {reason_text(Cause.NOT_SHARED)}") == (Cause.NOT_SHARED, "")
+    assert parse_refusal("need_body 0a1b") == (Cause.BODY_MISSING, "")
+    assert parse_refusal("no answer") == (Cause.NO_ANSWER, "")
+    assert parse_refusal("parked a_later_release: says this") == (
+        Cause.OTHER,
+        "a_later_release: says this",
+    )
 
 
 def test_failure_explanation_omits_exception_text():
@@ -71,7 +74,7 @@ def test_failure_explanation_omits_exception_text():
         "it refuses the change (InvalidStorageClass)"
     )
     assert explain("", "the lane is paused") == "the lane is paused"
-    assert advice_on("of a later release") is CATALOGUE[Cause.OTHER]
+    assert advice_for("of a later release") is CATALOGUE[Cause.OTHER]
 
 
 @pytest.mark.parametrize("cause", Cause)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.core.consistency_levels import takers
+from replication.log.core.consistency_levels import write_targets
 
 ORDER = ["a", "b", "c", "d"]
 
@@ -20,4 +20,4 @@ ORDER = ["a", "b", "c", "d"]
     ],
 )
 def test_next_member_in_order_replaces_unreachable_holder(reachable, factor, expected):
-    assert takers(ORDER, set(reachable), factor) == expected
+    assert write_targets(ORDER, set(reachable), factor) == expected

@@ -4,7 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.writes.session_tokens import WRITERS_MAX, MalformedToken, is_met, parse_token
+from replication.log.writes.session_tokens import (
+    WRITERS_MAX,
+    MalformedToken,
+    is_satisfied,
+    parse_token,
+)
 
 NUMBERS = st.integers(0, 2**63 - 1)
 
@@ -34,4 +39,4 @@ def test_malformed_session_token_is_rejected(text):
     [({}, False), ({1: 4, 2: 9}, False), ({1: 5}, False), ({1: 5, 2: 9, 3: 0}, True)],
 )
 def test_session_token_is_satisfied_once_its_changes_are_applied(frontiers, expected):
-    assert is_met({1: 5, 2: 9}, frontiers) is expected
+    assert is_satisfied({1: 5, 2: 9}, frontiers) is expected

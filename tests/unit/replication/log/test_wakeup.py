@@ -20,15 +20,15 @@ def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
     with ThreadPoolExecutor(2) as pool:
         waiting = []
         for _ in range(2):
-            waiting.append(pool.submit(worker_wakeup.wait_until, has_grown, 0, 30))
+            waiting.append(pool.submit(worker_wakeup.wait_for_log_growth, has_grown, 0, 30))
             assert has_looked.acquire(timeout=30)
         log.append("event")
-        worker_wakeup.wake(0)
+        worker_wakeup.wake_workers(0)
         assert [one.result() for one in waiting] == [True, True]
 
 
 def test_without_a_pipe_the_log_is_polled(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path / "missing"
-    worker_wakeup.wake(0)
-    assert worker_wakeup.wait_until([True, False].pop, 0, 30)
-    assert not worker_wakeup.wait_until(bool, 0, 0.01)
+    worker_wakeup.wake_workers(0)
+    assert worker_wakeup.wait_for_log_growth([True, False].pop, 0, 30)
+    assert not worker_wakeup.wait_for_log_growth(bool, 0, 0.01)

@@ -5,14 +5,14 @@ import pytest
 from cluster.core.peer_health import PeerHealth, reading_order
 from cluster.core.placement import Member
 from replication.log.core.body_placement import (
+    BodyAction,
+    LastScan,
     NodeView,
     Plan,
-    Verdict,
-    WalkHistory,
-    judge,
+    decide_body_action,
     make_plan,
     may_drop,
-    next_walk,
+    next_scan,
     parse_weight,
     pause_seconds,
     retry_seconds,
@@ -95,16 +95,16 @@ def test_placement_reports_too_few_members_or_zones():
 @pytest.mark.parametrize(
     ("holders", "stored", "verdict"),
     [
-        (["me"], None, Verdict.FETCH),
-        (["other"], None, Verdict.IGNORE),
-        (["me"], 10, Verdict.KEEP),
-        (["other"], 10, Verdict.OFFER),
-        (["me"], 9, Verdict.CHECK),
-        (["other"], 11, Verdict.CHECK),
+        (["me"], None, BodyAction.FETCH),
+        (["other"], None, BodyAction.IGNORE),
+        (["me"], 10, BodyAction.KEEP),
+        (["other"], 10, BodyAction.OFFER),
+        (["me"], 9, BodyAction.CHECK),
+        (["other"], 11, BodyAction.CHECK),
     ],
 )
 def test_healing_verdict_depends_on_holders_and_stored_size(holders, stored, verdict):
-    found = judge(own="me", holder_ids=holders, stored_bytes=stored, size_bytes=10)
+    found = decide_body_action(own="me", holder_ids=holders, stored_bytes=stored, size_bytes=10)
     assert found == verdict
 
 
@@ -126,15 +126,15 @@ def test_copy_is_dropped_only_after_enough_holders_confirm(holders, confirmed, f
 
 def test_membership_change_starts_healing_walk_unless_paused():
     plan = plan_of(5, n2=AFTER)
-    old = WalkHistory(plan_key=plan_of(5).key(), ended_at=NOW)
-    kind, reason = next_walk(old, plan, now=NOW, interval_seconds=60)
+    old = LastScan(plan_key=plan_of(5).key(), ended_at=NOW)
+    kind, reason = next_scan(old, plan, now=NOW, interval_seconds=60)
     assert (kind, reason) == ("rebuild", "n2 failed and did not come back")
-    paused = WalkHistory(plan_key=plan_of(5).key(), is_paused=True)
-    assert next_walk(paused, plan, now=NOW, interval_seconds=60) is None
-    back = WalkHistory(plan_key=plan.key(), given_up=("n2",), ended_at=NOW)
-    assert next_walk(back, plan_of(5), now=NOW, interval_seconds=60)[0] == "audit"
-    running = WalkHistory(plan_key=plan.key(), given_up=("n2",))
-    assert next_walk(running, plan, now=NOW + 10**6, interval_seconds=60) is None
+    paused = LastScan(plan_key=plan_of(5).key(), is_paused=True)
+    assert next_scan(paused, plan, now=NOW, interval_seconds=60) is None
+    back = LastScan(plan_key=plan.key(), given_up=("n2",), ended_at=NOW)
+    assert next_scan(back, plan_of(5), now=NOW, interval_seconds=60)[0] == "audit"
+    running = LastScan(plan_key=plan.key(), given_up=("n2",))
+    assert next_scan(running, plan, now=NOW + 10**6, interval_seconds=60) is None
 
 
 def test_pause_scales_with_work_and_retries_back_off():

@@ -8,7 +8,7 @@ from replication.log.sending import link_breakers
 from replication.models import Lane, LinkTraffic, PeerLink
 from rs3gw.monitoring import prometheus_metrics
 
-KEY = link_breakers.of_member("node-2", LinkTraffic.DATA)
+KEY = link_breakers.member_key("node-2", LinkTraffic.DATA)
 
 
 @pytest.fixture
@@ -16,7 +16,7 @@ def refused(node):
     """A link whose destination does not know this node."""
     Lane.objects.create(destination_kind="member", destination="node-2")
     link_breakers.ensure_rows()
-    link_breakers.record(KEY, Outcome.CONFIG_ERROR, "node-2 answered 401")
+    link_breakers.record_outcome(KEY, Outcome.CONFIG_ERROR, "node-2 answered 401")
     return PeerLink.objects.get(destination="node-2", traffic="data")
 
 

@@ -66,7 +66,7 @@ def test_invalid_or_unauthorized_pause_is_refused(console, region, monkeypatch):
 def test_backlog_counts_only_changes_matching_a_rule(
     console, bucket, region, put_object, monkeypatch, judged_max
 ):
-    monkeypatch.setattr(rule_backlog, "JUDGED_MAX", judged_max)
+    monkeypatch.setattr(rule_backlog, "EVALUATED_EVENTS_MAX", judged_max)
     cursors = [event_log.last_position(shard) for shard in range(clock_shards.shard_count())]
     for key in ("tmp/1", "eu/1", "eu/2", "tmp/2", "eu/3"):
         put_object(bucket, key)

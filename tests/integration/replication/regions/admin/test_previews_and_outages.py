@@ -153,18 +153,18 @@ def test_body_transform_is_refused_for_bidirectional_replication(
 def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
     rule_writes.save_rule(name="out", bucket="photos", region=region, rpo_seconds=60)
     ensure_lanes()
-    assert rpo_targets.missed() == []
+    assert rpo_targets.missed_targets() == []
     long_ago = clock.utcnow() - timedelta(seconds=90)
     ReplicationEventRecord.objects.filter(bucket="photos").update(created_at=long_ago)
-    assert rpo_targets.missed() == [], "the objects are old, but the rule is new"
+    assert rpo_targets.missed_targets() == [], "the objects are old, but the rule is new"
     BucketReplicationConfig.objects.update(selects_since_ms=0)
-    (late,) = rpo_targets.missed()
+    (late,) = rpo_targets.missed_targets()
     assert (late.rule, late.target_seconds) == ("out", 60)
     assert 90 <= late.waiting_seconds < 200
     link_samples.write_samples()
     assert b"misses its RPO target" in console.get("/admin/").content
     Lane.objects.update(cursor=10_000)
-    assert rpo_targets.missed() == []
+    assert rpo_targets.missed_targets() == []
 
 
 def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region, capsys):

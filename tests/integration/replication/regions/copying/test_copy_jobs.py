@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError
 from replication.log.sending import lanes
@@ -77,7 +77,7 @@ def test_verify_keeps_newer_writes_at_destination(regions, west, old, finish):
 
 
 def verify(finish, *, repairs=False):
-    order = Order(kind="verify", region=WEST, bucket="photos", is_dry_run=not repairs)
+    order = JobSpec(kind="verify", region=WEST, bucket="photos", is_dry_run=not repairs)
     return finish(controls.start(order, "asked for", author="olga").name)
 
 
@@ -136,10 +136,10 @@ def test_copy_job_saves_its_cursor_when_interrupted(regions, west, old, finish, 
     monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 2)
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
-    turns.work_on(job, seconds_max=0)
+    turns.run_turn(job, seconds_max=0)
     assert (job.state, job.done_objects) == ("running", 0)
     monkeypatch.setattr(turns.Turn, "should_continue", once())
-    turns.work_on(job)
+    turns.run_turn(job)
     assert (job.state, job.cursor_key, job.done_objects) == ("running", "k0", 1)
     monkeypatch.undo()
 

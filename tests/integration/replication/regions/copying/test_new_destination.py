@@ -8,8 +8,8 @@ import pytest
 from cluster import selectors as cluster_selectors
 from replication.core.events import ORIGINAL, PLACED
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
-from replication.core.rules import Left
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log import event_log
 from replication.log.core.envelope import Batch
@@ -40,7 +40,7 @@ def bucket(name="photos"):
 
 def rule(region=WEST, source="photos", **options):
     destination = ReplicationRegion.objects.get(name=region)
-    options = {"left": Left.KEEP, **options}
+    options = {"left": OnDeselect.KEEP, **options}
     name = f"{source}-{region}"
     return rule_writes.save_rule(name=name, bucket=source, region=destination, **options)
 
@@ -67,8 +67,8 @@ def there(regions, name, region=WEST):
 @pytest.fixture
 def compare(finish):
     def run(region=WEST, source="photos", **options):
-        order = Order(kind="verify", region=region, bucket=source, **options)
-        return finish(controls.start(order, "asked for", is_anew=True).name)
+        order = JobSpec(kind="verify", region=region, bucket=source, **options)
+        return finish(controls.start(order, "asked for", restart=True).name)
 
     return run
 
@@ -137,7 +137,7 @@ def test_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, le
     lead_to("first", transforms=transforms)
     assert there(regions, "first") == photos + [(f"new/{row[0]}", *row[1:]) for row in photos]
     only_b = ReplicationFilter.prefix("b")
-    lead_to("first", transforms=transforms, filter=only_b, left=Left.REMOVE)
+    lead_to("first", transforms=transforms, filter=only_b, left=OnDeselect.REMOVE)
     finish(f"leave:photos-{WEST}:{WEST}:photos")
     with regions.at(WEST):
         assert sorted(texts("first")) == ["a", "b", "new/b"]
@@ -146,7 +146,7 @@ def test_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, le
 def test_locked_copy_stays_and_is_also_sent_to_new_destination(regions, photos, lead_to, finish):
     change("b", RETENTION, LOCK)
     deliver(WEST)
-    lead_to("second", left=Left.REMOVE)
+    lead_to("second", left=OnDeselect.REMOVE)
     assert finish(f"leave:photos-{WEST}:{WEST}:photos").left == 1
     assert finish(f"backfill:photos-{WEST}").left == 0
     assert there(regions, "second") == photos
@@ -189,7 +189,7 @@ def batch_of(event):
         sender_region=event.origin_region,
         cluster_id="c",
         events=(event,),
-        inline_bodies=backfill.inline_of([event]),
+        inline_bodies=backfill.inline_bodies_of([event]),
         bucket_records=bucket_records({event.bucket_incarnation}),
     )
 

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Left, OnExit
+from replication.core.rules import OnDeselect, OnExit
 from replication.log.errors import ObjectsLeave
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, DeleteHold, RegisterRevision
@@ -45,7 +45,7 @@ def there(regions):
 def test_narrowing_a_rule_requires_choice_about_unmatched_copies(regions, copied, save):
     with pytest.raises(ObjectsLeave, match="^4 objects that out copies to eu-west-1 would"):
         save(ONE)
-    save(ONE, Left.KEEP)
+    save(ONE, OnDeselect.KEEP)
     assert not CopyJob.objects.filter(name=LEAVE).exists()
     assert there(regions) == ALL
     revision = RegisterRevision.objects.filter(register__name="out").latest("pk")
@@ -59,7 +59,7 @@ def test_removed_copies_are_restored_with_same_identity(regions, copied, save, f
     with regions.at(WEST):
         dots = set(ObjectVersion.objects.values_list("key", "actor", "seq"))
         put(Bucket.objects.get(name="photos"), "k2", "written there")
-    save(ONE, Left.REMOVE)
+    save(ONE, OnDeselect.REMOVE)
     job = finish(LEAVE)
     assert (job.state, job.last_error, job.repaired, job.left) == ("done", "", 4, 0)
     assert there(regions) == {"k1": "text 1", "k2": "written there"}
@@ -103,7 +103,7 @@ def test_copy_is_removed_and_restored_as_its_tag_changes(regions, old, save, fin
 def test_mass_removal_of_copies_is_held_by_delete_guard(regions, copied, save, finish, settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 2
     settings.RS3GW_DELETE_GUARD_PERCENT = 0
-    save(ONE, Left.REMOVE)
+    save(ONE, OnDeselect.REMOVE)
     job = finish(LEAVE)
     assert job.state == "done"
     assert "held for a decision" in job.last_error
@@ -118,14 +118,14 @@ def test_mass_removal_of_copies_is_held_by_delete_guard(regions, copied, save, f
 def test_copies_move_when_rule_changes_destination(regions, copied, save, finish):
     with pytest.raises(ObjectsLeave, match="^5 objects"):
         save(destination_bucket="archive")
-    save(left=Left.REMOVE, destination_bucket="archive")
+    save(left=OnDeselect.REMOVE, destination_bucket="archive")
     assert finish("backfill:out").state == "done"
     assert finish(LEAVE).repaired == 5
     assert finish("backfill:out").differing == 5
     with regions.at(WEST):
         assert (texts("photos"), texts("archive")) == ({}, ALL)
     renames = [{"kind": "prefix", "from": "", "to": "new/"}]
-    save(left=Left.REMOVE, destination_bucket="archive", transforms=renames)
+    save(left=OnDeselect.REMOVE, destination_bucket="archive", transforms=renames)
     assert finish(LEAVE).repaired == 5
     finish("backfill:out")
     with regions.at(WEST):
@@ -140,7 +140,7 @@ def test_removing_latest_copy_does_not_expose_older_version(regions, old, save, 
     save()
     finish("backfill:out")
     small = ReplicationFilter.size(max_bytes=6)
-    save(small, Left.REMOVE)
+    save(small, OnDeselect.REMOVE)
     assert finish(LEAVE).repaired == 1
     assert there(regions) == {key: text for key, text in ALL.items() if key != "k1"}
     with regions.at(WEST):
@@ -158,7 +158,7 @@ def test_kept_copies_survive_log_replay(regions, copied, save):
         bucket=copied, key="k3", version_id=None, name=TAGGING, value=lambda _: {"a": "1"}
     )
     deliver(WEST)
-    save(ONE, Left.KEEP, on_exit=OnExit.REMOVE)
+    save(ONE, OnDeselect.KEEP, on_exit=OnExit.REMOVE)
     assert set(deliver(WEST)) <= {"duplicate", "superseded", "applied"}
     assert there(regions) == {**ALL, "k2": "second"}
     put(copied, "k3", "third")

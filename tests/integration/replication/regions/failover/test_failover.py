@@ -61,7 +61,7 @@ class Sites:
             report_exchange.sync(OTHER[site])
             supervision.take_steps(OTHER[site])
             if not self.regions.is_down:
-                turns.work_on_all(CopyJob.objects.filter(state="running"))
+                turns.run_jobs(CopyJob.objects.filter(state="running"))
                 if delivers:
                     deliver(OTHER[site])
 

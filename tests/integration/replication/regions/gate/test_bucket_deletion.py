@@ -5,8 +5,8 @@ import json
 import pytest
 
 from replication.core.events import EventKind
-from replication.core.job_state import Order
-from replication.core.rules import Left
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log import event_log
 from replication.log.core.envelope import Batch
@@ -58,7 +58,7 @@ def delete_bucket(name="photos"):
 
 def compare(finish):
     """Compare a bucket with its copy, and mend what differs."""
-    order = Order(kind="verify", region=WEST, bucket="photos")
+    order = JobSpec(kind="verify", region=WEST, bucket="photos")
     job = finish(controls.start(order, "asked for", author="olga").name)
     deliver(WEST)
     return job
@@ -74,7 +74,7 @@ def test_copies_survive_deletion_of_source_bucket(regions, photos):
 
 
 def test_deleting_one_of_two_source_buckets_keeps_shared_destination(regions, west, photos):
-    save_rule(west, destination_bucket="all", left=Left.KEEP)
+    save_rule(west, destination_bucket="all", left=OnDeselect.KEEP)
     put(photos, "c")
     put(bucket_writes.create_bucket(name="films"), "f")
     save_rule(west, "films", destination_bucket="all")

@@ -7,8 +7,8 @@ from django.apps import apps
 from django.urls import reverse
 
 from replication.core.events import EventKind
-from replication.core.job_state import Order
-from replication.core.rules import Left
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect
 from replication.jobs import controls, turns
 from replication.log import bucket_state, event_log, registers
 from replication.log.errors import ControlError
@@ -40,7 +40,7 @@ def create(owner):
 def delete():
     bucket = stored.get_bucket(NAME)
     keys = ObjectVersion.objects.filter(bucket=bucket, state="live").values_list("key", flat=True)
-    object_writes.delete_objects(bucket, [object_writes.Delete(key) for key in keys])
+    object_writes.delete_objects(bucket, [object_writes.DeleteRequest(key) for key in keys])
     bucket_writes.delete_bucket(bucket=bucket)
 
 
@@ -51,7 +51,9 @@ def recreate_for(owner):
 
 def save_rule(name, **options):
     west = ReplicationRegion.objects.get(name=WEST)
-    return rule_writes.save_rule(name=name, bucket=NAME, region=west, left=Left.KEEP, **options)
+    return rule_writes.save_rule(
+        name=name, bucket=NAME, region=west, left=OnDeselect.KEEP, **options
+    )
 
 
 def save_as_earlier_release(name, **changes):
@@ -152,15 +154,15 @@ def test_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_name
 
 @pytest.mark.parametrize("kind", ["empty", "verify"])
 def test_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
-    job = controls.start(Order(kind=kind, bucket=NAME, region=WEST * (kind == "verify")), "test")
+    job = controls.start(JobSpec(kind=kind, bucket=NAME, region=WEST * (kind == "verify")), "test")
     recreate_for("bob")
-    turns.work_on_all([job])
+    turns.run_jobs([job])
     assert job.state == "cancelled"
     assert job.last_error.startswith("The bucket photos of alice was deleted, and another account")
 
 
 def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
-    order = Order(kind="empty", bucket=NAME)
+    order = JobSpec(kind="empty", bucket=NAME)
     controls.pause(controls.start(order, "test"), author="ann")
     recreate_for("bob")
     assert controls.start(order, "test").state == "running"
@@ -171,7 +173,7 @@ def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
     allowed_buckets.save(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):
         recreate_for(owner)
-        throttling.forget_limits()
+        throttling.clear_limit_cache()
         assert bool(throttling.rule_limits(rule.to_rule())) == applies
         assert bool(allowed_buckets.sources_of(NAME, owner)) == applies
 
@@ -196,7 +198,7 @@ def test_former_owners_delete_hold_does_not_affect_next_owner(rule, settings):
         held_deletes.put_delete_guard(bucket, {"count": 1, "percent": 0}, author="ann")
         keys = [put(bucket, f"k{number}").key for number in range(count)]
         start = event_log.last_position(0)
-        object_writes.delete_objects(bucket, [object_writes.Delete(key) for key in keys])
+        object_writes.delete_objects(bucket, [object_writes.DeleteRequest(key) for key in keys])
         deletes = [entry.event for entry in event_log.read_after(0, start, 10)]
         # The guard counts only deletes of objects that are older than its window.
         for key in keys:

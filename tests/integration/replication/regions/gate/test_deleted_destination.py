@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log import event_log
 from replication.log.core.envelope import Batch
@@ -43,8 +43,8 @@ def photos(regions, west, finish):
 @pytest.fixture
 def run(finish):
     def job(kind, **options):
-        order = Order(kind=kind, region=WEST, bucket="photos", **options)
-        return finish(controls.start(order, "asked for", is_anew=True).name)
+        order = JobSpec(kind=kind, region=WEST, bucket="photos", **options)
+        return finish(controls.start(order, "asked for", restart=True).name)
 
     return job
 

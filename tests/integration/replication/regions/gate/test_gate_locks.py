@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
-from replication.core.rules import Left
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log import entries
 from replication.log.core.envelope import Batch
@@ -110,7 +110,7 @@ def test_narrowed_rule_does_not_remove_a_locked_copy(
     monkeypatch.setattr(job_sender, "RETRY_SECONDS", 0)
     retain("photos", mode)
     deliver(WEST)
-    save_rule(west, filter=ReplicationFilter.prefix("z/"), left=Left.REMOVE)
+    save_rule(west, filter=ReplicationFilter.prefix("z/"), left=OnDeselect.REMOVE)
     job = finish(CopyJob.objects.get(kind="leave").name)
     assert f"{mode.lower()} retention" in job.last_error
     with regions.at(WEST):
@@ -120,7 +120,7 @@ def test_narrowed_rule_does_not_remove_a_locked_copy(
 def test_locked_version_cannot_be_replaced_with_different_content(regions, version):
     other = put(get_bucket("photos"), "a", "forged")
     forged = replace(other, version_id=version.version_id)
-    event = entries.entry_event(forged, get_bucket("photos"), origin_region=EAST)
+    event = entries.event_from_entry(forged, get_bucket("photos"), origin_region=EAST)
     with regions.at(WEST):
         retain("vault")
         there = replace(
@@ -258,7 +258,7 @@ def test_locks_kept_by_new_site_do_not_block_failover(regions, version, finish):
     hold("photos", "OFF")
     deliver(WEST)
     for kind, options, left in (("verify", {}, 1), ("resync", {"failover": 1}, 0)):
-        order = Order(kind=kind, region=WEST, bucket="photos", options=options)
+        order = JobSpec(kind=kind, region=WEST, bucket="photos", options=options)
         job = finish(controls.start(order, "asked for").name)
         assert job.left == left
         assert "may not end or shorten its legal hold" in job.last_error

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from replication.core.job_state import Order
+from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.sending import drain, lanes, large_transfers, operator_actions
@@ -59,14 +59,14 @@ def send():
     lanes.ensure_lanes()
     for lane in Lane.objects.all():
         drain.drain(lane.pk)
-        large_transfers.carry_all(lane.pk, seconds_max=5)
+        large_transfers.send_all_streams(lane.pk, seconds_max=5)
 
 
 def work():
     """Do what the worker does in a round."""
     resending.watch()
     for job in CopyJob.objects.filter(state="running"):
-        turns.work_on(job)
+        turns.run_turn(job)
     send()
 
 
@@ -182,7 +182,7 @@ def test_refused_bucket_does_not_block_other_buckets(
         ("running", 0)
     ]
     assert failures.blocked_links() == {}
-    assert [late.rule for late in rpo_targets.missed()] == ["archive"]
+    assert [late.rule for late in rpo_targets.missed_targets()] == ["archive"]
     assert [one.bucket for one in lag_reports.of_node(WEST) if one.blocker] == ["archive"]
 
 
@@ -201,7 +201,7 @@ def test_job_over_all_buckets_skips_refused_bucket(regions, archive, photos, fin
     put(archive, "a")
     put(photos, "p")
 
-    job = finish(controls.start(Order(kind="verify", region=WEST), "test").name)
+    job = finish(controls.start(JobSpec(kind="verify", region=WEST), "test").name)
 
     assert (job.state, job.is_equal, job.causes["refused"]) == ("done", False, 1)
     assert "archive was passed over" in job.last_error
@@ -221,7 +221,7 @@ def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     log_and_tombstone_cleanup.trim_log(before=clock.utcnow() + timedelta(seconds=1))
     log_and_tombstone_cleanup.forget_tombstones()
 
-    assert member_progress.own_settled() == selectors.frontiers()
+    assert member_progress.local_trimmed_frontiers() == selectors.frontiers()
     assert not ObjectVersion.objects.filter(bucket=photos).exists()
     assert state_of("archive").refusal
     assert next(one.blocker for one in lag_reports.of_node(WEST) if one.bucket == "archive")
@@ -334,18 +334,18 @@ def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, wes
     regions.is_down = True
     resending.watch()
     assert (state_of("of-carol").parked, state_of("of-carol").problem) == (0, "")
-    assert rpo_targets.missed() == []
+    assert rpo_targets.missed_targets() == []
     assert [one.blocker for one in lag_reports.of_node(WEST)] == [""]
 
 
 def test_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
-    monkeypatch.setattr(rule_backlog, "JUDGED_MAX", 1)
+    monkeypatch.setattr(rule_backlog, "EVALUATED_EVENTS_MAX", 1)
     lanes.ensure_lanes()
     put(archive, "a")
     taken = pass_archive_to_carol(archive, west)
-    before = rule_backlog.of_rules()
+    before = rule_backlog.backlog_by_rule()
     put(taken, "b")
-    after = rule_backlog.of_rules()
+    after = rule_backlog.backlog_by_rule()
     assert [after[n].changes - before[n].changes for n in ("archive", "of-carol")] == [0, 1]
 
 
@@ -353,7 +353,7 @@ def test_former_owners_paused_copy_job_does_not_block_failover(west, archive):
     put(archive, "a")
     controls.pause(CopyJob.objects.get(), author="")
     pass_archive_to_carol(archive, west)
-    turns.work_on(CopyJob.objects.get(state="running"))
+    turns.run_turn(CopyJob.objects.get(state="running"))
     assert not lag_reports.of_region(WEST)["archive"].is_copying
 
 

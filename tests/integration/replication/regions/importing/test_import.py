@@ -161,7 +161,7 @@ def test_import_can_be_paused_resumed_and_cancelled(origin):
     controls.resume(job, author="ann")
     origin.client.delete_object(Bucket=origin.name, Key="k")
     origin.client.delete_bucket(Bucket=origin.name)
-    turns.work_on(job)
+    turns.run_turn(job)
     job.refresh_from_db()
     assert "has no bucket" in job.last_error
     with pytest.raises(ControlError, match="here is being imported"):
@@ -203,7 +203,7 @@ def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
         bucket = bucket_writes.create_bucket(name="here", owner=owner)
         read_through.forget()
         assert bool(read_through.seek(bucket, "private", is_stored=False)) == is_served
-    turns.work_on_all([job])
+    turns.run_jobs([job])
     assert (job.state, selectors.is_bucket_empty(bucket)) == ("cancelled", True)
     assert "another account has its name" in job.last_error
 

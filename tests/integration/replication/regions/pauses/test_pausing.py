@@ -45,7 +45,7 @@ def test_paused_rule_does_not_block_other_rules(regions, old, rules):
     deliver(WEST)
     assert there(regions) == {"dogs/1"}
     rules["cats"].refresh_from_db()
-    assert rule_backlog.of_rules()["cats"].changes == 1
+    assert rule_backlog.backlog_by_rule()["cats"].changes == 1
     rule_writes.resume_rule(rules["cats"], author="olga")
     assert not RulePause.objects.exists()
     assert sorted(deliver(WEST)) == ["applied", "duplicate"]
@@ -72,7 +72,7 @@ def test_paused_rule_over_outbox_limit_is_backfilled_on_resume(
     deliver(WEST)
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 1
     paused_rules.enforce_limits()
-    assert paused_rules.floors() == {}
+    assert paused_rules.retention_floors() == {}
     ReplicationEventRecord.objects.all().delete()
     rule_writes.resume_rule(rules["cats"], author="olga")
     assert deliver(WEST) == []

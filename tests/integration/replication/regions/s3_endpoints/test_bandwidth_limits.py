@@ -36,11 +36,13 @@ def test_throttled_large_body_does_not_block_small_changes(far, monkeypatch):
     far.client.delete_object(Bucket=far.bucket.name, Key="small")
     far.client.delete_bucket(Bucket=far.bucket.name)
     pauses = []
-    monkeypatch.setattr(lane_counters, "sent", lambda _, size, waited=0.0: pauses.append(waited))
+    monkeypatch.setattr(
+        lane_counters, "count_sent", lambda _, size, waited=0.0: pauses.append(waited)
+    )
     began = clock.monotonic()
-    [waiting] = large_transfers.due()
-    large_transfers.carry(*waiting)
-    assert large_transfers.due() == []
+    [waiting] = large_transfers.due_streams()
+    large_transfers.send_stream(*waiting)
+    assert large_transfers.due_streams() == []
     # That is longer than a turn: what a server has of a single request would be lost.
     assert clock.monotonic() - began == pytest.approx(5 * MIB / (50 * KIB), rel=0.05)
     assert max(pauses) < 1
@@ -51,10 +53,10 @@ def test_halted_transfer_is_retried_without_marking_region_failed(far, monkeypat
     drain_all()
     far.put("large", os.urandom(20 * MIB))
     drain_all()
-    monkeypatch.setattr(throttling, "is_stopped", lambda *_: True)
-    monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
-    [waiting] = large_transfers.due()
+    monkeypatch.setattr(throttling, "is_paused", lambda *_: True)
+    monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
+    [waiting] = large_transfers.due_streams()
     far.send()
     assert far.head("large") is None
-    assert large_transfers.due() == [waiting]
+    assert large_transfers.due_streams() == [waiting]
     assert far.waiting() == [("retry", "")]

@@ -29,7 +29,7 @@ def test_wrong_credentials_stop_link_with_config_error(far):
     assert "403" in link().reason
     assert far.waiting() == []
     far.save()
-    link_breakers.forget()
+    link_breakers.clear_cache()
     far.send()
     assert far.read("k") == b"x"
     assert link().state == "closed"
@@ -64,14 +64,14 @@ def test_unreachable_region_receives_changes_after_recovery(far, server):
 
 
 def test_key_sent_without_quorum_is_rechecked(far, monkeypatch):
-    claimed = quorum_reads.claimed
+    claimed = quorum_reads.lock_key
 
     @contextlib.contextmanager
     def refuse(*_, **__):
         raise ReadRefused
         yield
 
-    monkeypatch.setattr(quorum_reads, "claimed", refuse)
+    monkeypatch.setattr(quorum_reads, "lock_key", refuse)
     far.put("k", b"one")
     far.send()
     assert far.read("k") == b"one"
@@ -80,7 +80,7 @@ def test_key_sent_without_quorum_is_rechecked(far, monkeypatch):
     far.client.put_object(
         Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=replica_metadata(far, 1)
     )
-    monkeypatch.setattr(quorum_reads, "claimed", claimed)
+    monkeypatch.setattr(quorum_reads, "lock_key", claimed)
     assert recheck_keys() == 1
     assert far.read("k") == b"one"
     assert not UnconfirmedKey.objects.exists()

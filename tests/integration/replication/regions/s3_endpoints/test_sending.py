@@ -193,7 +193,7 @@ def test_deleting_or_recreating_bucket_keeps_remote_objects(versioned):
 def test_pending_change_of_deleted_bucket_leaks_no_data_of_next_owner(far):
     far.send()
     far.put("private")
-    object_writes.delete_objects(far.bucket, [object_writes.Delete("private")])
+    object_writes.delete_objects(far.bucket, [object_writes.DeleteRequest("private")])
     bucket_writes.delete_bucket(bucket=far.bucket)
     far.bucket = bucket_writes.create_bucket(name=far.bucket.name, owner="bob")
     far.put("private", b"of bob")

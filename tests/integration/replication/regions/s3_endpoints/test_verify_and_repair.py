@@ -7,8 +7,8 @@ import pytest
 from django.core.management import call_command
 
 from replication.core.filters import ReplicationFilter
-from replication.core.job_state import Order
-from replication.core.rules import Left, OnExit
+from replication.core.job_state import JobSpec
+from replication.core.rules import OnDeselect, OnExit
 from replication.jobs import controls, turns
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
@@ -122,7 +122,7 @@ def test_replicas_from_another_source_bucket_are_kept(copied):
     assert work("backfill:more").sent_objects == 1
     # The copy is of a version that no bucket here has any more.
     copied.put("film", b"new")
-    order = Order(kind="verify", region="far", bucket=name)
+    order = JobSpec(kind="verify", region="far", bucket=name)
     assert work(controls.start(order, "asked for").name).is_equal
     assert texts(copied, name) == {**ALL, "film": "old"}
 
@@ -187,7 +187,7 @@ def test_renamed_and_transformed_replicas_are_matched_to_source(copied, asked):
         destination_bucket=other,
         filter=ReplicationFilter.prefix("raw/"),
         transforms=steps,
-        left=Left.KEEP,
+        left=OnDeselect.KEEP,
     )
     assert work("backfill:out").state == "done"
     copied.client.put_object(Bucket=other, Key="kept/9", Body=b"theirs")
@@ -240,7 +240,9 @@ def test_scheduled_verify_marks_region_in_sync(copied, settings):
 def test_command_verifies_and_repairs_s3_region(copied, monkeypatch):
     from replication.management.commands import compare
 
-    monkeypatch.setattr(compare, "follow", lambda job: (work(job.name), job.refresh_from_db()))
+    monkeypatch.setattr(
+        compare, "wait_for_job", lambda job: (work(job.name), job.refresh_from_db())
+    )
     copied.client.delete_object(Bucket=copied.bucket.name, Key="a")
     out = StringIO()
     call_command("compare", region="far", repair=True, json=True, stdout=out)
@@ -262,7 +264,7 @@ def test_only_own_replicas_are_removed_when_rule_stops_matching(copied):
     name = copied.bucket.name
     copied.client.put_object(Bucket=name, Key="c", Body=b"theirs")
     copied.client.copy_object(Bucket=name, Key="d", CopySource={"Bucket": name, "Key": "a"})
-    edit(copied, ReplicationFilter.prefix("a"), Left.REMOVE)
+    edit(copied, ReplicationFilter.prefix("a"), OnDeselect.REMOVE)
     job = work(f"leave:out:far:{name}")
     assert (job.state, job.repaired, job.left) == ("done", 3, 0)
     assert texts(copied) == {"a": "text a", "c": "theirs", "d": "text a"}
@@ -274,7 +276,7 @@ def test_only_own_replicas_are_removed_when_rule_stops_matching(copied):
 def test_retained_replicas_survive_log_replay(copied):
     copied.put("b", b"second b")
     copied.send()
-    edit(copied, ReplicationFilter.prefix("a"), Left.KEEP, on_exit=OnExit.REMOVE)
+    edit(copied, ReplicationFilter.prefix("a"), OnDeselect.KEEP, on_exit=OnExit.REMOVE)
     copied.send()
     assert texts(copied) == {**ALL, "b": "second b"}
     copied.put("b", b"third b")
@@ -286,9 +288,9 @@ def test_removals_over_safety_limit_wait_for_release(copied, settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 2
     settings.RS3GW_DELETE_GUARD_PERCENT = 0
     ReplicationEventRecord.objects.all().delete()
-    edit(copied, ReplicationFilter.prefix("a"), Left.REMOVE)
+    edit(copied, ReplicationFilter.prefix("a"), OnDeselect.REMOVE)
     job = CopyJob.objects.get(name=f"leave:out:far:{copied.bucket.name}")
-    turns.work_on(job)
+    turns.run_turn(job)
     assert "more deletes than the safety limit" in job.last_error
     assert (job.state, texts(copied)) == ("running", ALL)
     held_deletes.release_deletes(DeleteHold.objects.get(), author="olga")

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings as django_settings
 
 from cluster import transport
-from replication.log.sending.worker_wakeup import Doorbell
+from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import identity, process_state
 from rs3gw.storage import blobs, body_upkeep, clock_shards
@@ -36,7 +36,7 @@ def region(db, settings, monkeypatch):
             return _method(client, *args, **kwargs)
 
         monkeypatch.setattr(transport.PeerClient, name, call)
-    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     yield made
     shutil.rmtree(body_upkeep.quarantine_directory(), ignore_errors=True)
 

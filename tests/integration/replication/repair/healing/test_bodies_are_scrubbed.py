@@ -10,7 +10,7 @@ from django.core.management import CommandError, call_command
 
 from cluster import selectors
 from cluster.models import Node
-from replication.jobs.turns import work_on
+from replication.jobs.turns import run_turn
 from replication.log import bodies, body_holders
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
@@ -136,7 +136,7 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
 
 def run_scrub():
     job = healing_jobs.start_scrub("test")
-    work_on(job)
+    run_turn(job)
     job.refresh_from_db()
     return job
 
@@ -156,7 +156,7 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     assert HealingItem.objects.filter(kind="fetch").count() == 3
     heal()
     for sha256, data, entry in written:
-        assert b"".join(bodies.open_one(sha256, len(data), 0, len(data))) == data
+        assert b"".join(bodies.read_body_range(sha256, len(data), 0, len(data))) == data
         assert b"".join(bodies.open_body(entry)) == data
     assert DamagedBody.objects.filter(repaired_at__isnull=True).count() == 0
     assert body_health.counts()["damaged"].bodies == 3
@@ -170,7 +170,7 @@ def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
     seen = []
     read_file = body_upkeep.read_file
     monkeypatch.setattr(body_upkeep, "read_file", lambda sha: seen.append(sha) or read_file(sha))
-    work_on(job)
+    run_turn(job)
     assert seen == names[2:]
 
 
@@ -188,7 +188,7 @@ def test_file_replaced_during_scrub_is_not_quarantined(region, put):
 def test_intact_file_is_kept_when_row_has_wrong_size(region, put):
     sha256, data, _ = put("a")
     with pytest.raises(BodyMissing):
-        list(bodies.open_one(sha256, len(data) + 1, 0, 1))
+        list(bodies.read_body_range(sha256, len(data) + 1, 0, 1))
     heal()
     assert blobs.file_path(sha256).read_bytes() == data
     assert not DamagedBody.objects.exists()
@@ -236,7 +236,7 @@ def test_console_shows_and_controls_healing_jobs(region, put, client):
     client.force_login(operator)
     region.add("node-2")
     put("a")
-    job = healing_jobs.start_walk("audit", "test", body_holders.current())
+    job = healing_jobs.start_walk("audit", "test", body_holders.current_plan())
     page = client.get("/admin/replication/healingjob/").content.decode()
     assert "<progress" in page
     asked = {"action": "pause", "_selected_action": [job.pk]}

@@ -4,9 +4,9 @@ import pytest
 
 from cluster.services.hooks import node_state_changed
 from replication.jobs import controls
-from replication.jobs.turns import Turn, work_on
+from replication.jobs.turns import Turn, run_turn
 from replication.log import bodies, body_holders
-from replication.log.core.body_placement import Verdict
+from replication.log.core.body_placement import BodyAction
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import DropMark, HealingItem, HealingJob, JobKind, JobState
@@ -31,8 +31,8 @@ def place_bodies(monkeypatch, *, others=()):
 
 
 def run(kind=JobKind.AUDIT):
-    job = healing_jobs.start_walk(kind, "test", body_holders.current())
-    work_on(job, seconds_max=10)
+    job = healing_jobs.start_walk(kind, "test", body_holders.current_plan())
+    run_turn(job, seconds_max=10)
     job.refresh_from_db()
     return job
 
@@ -83,7 +83,7 @@ def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
     assert "do not match the hash" in item.last_error
     honest.take((sha256, data))
     HealingItem.objects.update(next_attempt_at=clock.utcnow())
-    work_on(HealingJob.objects.get())
+    run_turn(HealingJob.objects.get())
     assert blobs.file_path(sha256).read_bytes() == data
     assert list(blobs.incoming_directory().iterdir()) == []
 
@@ -170,15 +170,15 @@ def test_placement_excludes_leaving_and_long_failed_members(region, settings):
     settings.RS3GW_REBUILD_AFTER_SECONDS = 60.0
     region.add("node-2", "node-3", "node-4")
     sha256 = "0" * 64
-    assert len(body_holders.current().holders(sha256, 0)) == 4
+    assert len(body_holders.current_plan().holders(sha256, 0)) == 4
     region.change("node-2", state="leaving")
     long_ago = clock.from_ms(clock.now_ms() - 61_000)
     region.change("node-3", liveness="failed", state_changed_at=long_ago)
-    assert sorted(body_holders.current().holders(sha256, 0)) == ["node-1", "node-4"]
-    assert body_holders.current().given_up == ("node-3",)
+    assert sorted(body_holders.current_plan().holders(sha256, 0)) == ["node-1", "node-4"]
+    assert body_holders.current_plan().given_up == ("node-3",)
     region.change("node-4", liveness="failed", state_changed_at=long_ago)
-    assert body_holders.current().given_up == ()
-    assert "possible partition" in body_holders.current().withheld
+    assert body_holders.current_plan().given_up == ()
+    assert "possible partition" in body_holders.current_plan().withheld
 
 
 def test_leaving_node_transfers_its_bodies_first(region, put):
@@ -264,7 +264,7 @@ def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
         put(f"{number}")
     walk_rows, body_checks.PAGE_ROWS = body_checks.PAGE_ROWS, 1
     try:
-        job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current())
+        job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current_plan())
         turn = Turn.take(job)
         assert Turn.take(job) is None
         assert body_checks._check_page(turn, is_urgent=False)
@@ -277,7 +277,7 @@ def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
             controls.pause(job, author="olga")
         controls.resume(job, author="olga")
         assert job.done_bodies == 1
-        work_on(job)
+        run_turn(job)
         job.refresh_from_db()
         assert (job.state, job.done_bodies) == (JobState.DONE, 3)
         with pytest.raises(ControlError, match="done"):
@@ -295,7 +295,7 @@ def test_healing_starts_automatically_and_on_membership_change(region, put, sett
         healing_jobs.heal_round()
     reasons = [job.reason for job in HealingJob.objects.order_by("id")]
     assert reasons[1:] == ["the nodes that store objects have changed"]
-    assert body_checks.verdict_of(blobs.EMPTY_SHA256, 0) == Verdict.KEEP
+    assert body_checks.verdict_of(blobs.EMPTY_SHA256, 0) == BodyAction.KEEP
 
 
 def test_heal_round_returns_whether_to_continue_immediately(region, put):
@@ -305,9 +305,9 @@ def test_heal_round_returns_whether_to_continue_immediately(region, put):
     assert not healing_jobs.heal_round()
     region.add("node-3")
     assert healing_jobs.heal_round()
-    job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current())
-    assert work_on(job, seconds_max=0)
-    assert not work_on(job)
+    job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current_plan())
+    assert run_turn(job, seconds_max=0)
+    assert not run_turn(job)
 
 
 def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
