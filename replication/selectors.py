@@ -1,4 +1,4 @@
-"""Figures of replication, under the name that released programs import."""
+"""Replication statistics, under the name that released programs import."""
 
 from replication.log.status.selectors import replication_stats
 

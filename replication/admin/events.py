@@ -58,7 +58,7 @@ class GroupForm(forms.Form):
 
 
 class LogForm(forms.Form):
-    """Which part of the log is shown."""
+    """Filters and page position of the log view."""
 
     bucket = forms.CharField(max_length=63, required=False)
     key = forms.CharField(max_length=1024, strip=False, required=False)
@@ -166,7 +166,7 @@ def _query_string(values: Mapping[str, Any]) -> str:
 @page("events/settle/", "events-settle")
 @require_POST
 def retry_or_skip_failures(request: HttpRequest) -> HttpResponse:
-    """Try again or give up all changes that failed for one reason, or one of them."""
+    """Retry or skip all changes that failed for one cause, or a single one."""
     if not request.user.has_perm("replication.change_delivery"):
         raise PermissionDenied
     form = GroupForm(request.GET.dict() | request.POST.dict())

@@ -187,7 +187,7 @@ def _difference_cause(
 
 
 def _are_collected_tombstones(items: list[Item], applied_elsewhere: Mapping[int, int]) -> bool:
-    """Return whether these are deletes that the other node has applied and already forgotten."""
+    """Return whether these are tombstones that the other node has applied and collected."""
     return bool(items) and all(
         item.kind == "tombstone" and item.seq <= applied_elsewhere.get(item.actor, 0)
         for item in items

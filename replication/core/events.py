@@ -97,7 +97,7 @@ class ReplicationEvent:
         actor: Writer id; 0 before the event is stamped.
         seq: Number among the writer's changes, from 1.
         hlc: Hybrid logical timestamp.
-        context: What the writer had seen of the key, without this event.
+        context: The writer's causal history of the key, without this event.
         via: Nodes that passed the event on.
         body_sha256: Name of the body; "" if there is none or the object has parts.
     """
@@ -261,7 +261,7 @@ class ReplicationEvent:
 
 
 def _text_fields(wire: Mapping[str, Any]) -> Sequence[str]:
-    """Return the texts of an event in the order of `_TEXTS`.
+    """Return the string fields of an event in the order of `_TEXTS`.
 
     A batch has hundreds of events, so all texts are checked together, and one by one only to find
     the wrong one.

@@ -1,4 +1,4 @@
-"""The causes of failed deliveries: what each means, and what an operator can do.
+"""The causes of failed deliveries, with an explanation and a fix for each.
 
 A node that refuses an event answers with a cause and a message, as in `clock_skew: its clock is 90
 s ahead`. The cause is saved with the event. People see the texts below, because messages of

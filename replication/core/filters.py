@@ -98,7 +98,7 @@ class ReplicationFilter:
         return self.mismatch(facts) == ""
 
     def mismatch(self, facts: ObjectProperties) -> str:
-        """Return for people why the filter does not select an object; "" if it does."""
+        """Return a readable reason why the filter does not select an object; "" if it does."""
         if reason := self._failed_condition(facts):
             return reason
         for part in self.parts:

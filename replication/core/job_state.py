@@ -14,7 +14,7 @@ from replication.core.digest import hash_of
 
 
 class DesiredState(StrEnum):
-    """What an operator last asked of a job."""
+    """The state that an operator last requested for a job."""
 
     RUN = "run"
     PAUSE = "pause"
@@ -23,7 +23,7 @@ class DesiredState(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobSpec:
-    """What a job of the region is to do.
+    """The parameters of a region-wide job.
 
     Attributes:
         kind: One of `replication.models.CopyKind`.
@@ -46,7 +46,7 @@ class JobSpec:
 
     @property
     def name(self) -> str:
-        """The job's name. Repeating an order restarts the same job."""
+        """The job's name. Starting the same spec again restarts the same job."""
         about = {
             # A key may be longer than a name, and have any characters.
             "object": [self.region, f"{hash_of(self.bucket, self.key):x}"],
@@ -73,14 +73,14 @@ def state_of(wish: str, *, is_done: bool) -> str:
 
 
 def percent_done(done: int, total: int, *, is_over: bool) -> int:
-    """Return how much of a job is done in percent; 100 only when it is over."""
+    """Return a job's progress in percent; 100 only when it has finished."""
     if is_over:
         return 100
     return 0 if total <= 0 else min(99, 100 * done // total)
 
 
 def seconds_left(done: int, total: int, worked_seconds: float) -> float | None:
-    """Return how long a job still takes at its rate so far; None when there is no rate yet."""
+    """Return a job's remaining time at its average rate; None when there is no rate yet."""
     if done <= 0 or worked_seconds <= 0:
         return None
     return max(0, total - done) * worked_seconds / done

@@ -1,4 +1,4 @@
-"""Figures of links in a span of time, and how to combine spans.
+"""Link statistics for a span of time, and how to combine spans.
 
 A longer span has the worst lag and the largest backlog of its minutes, so zooming out never hides
 trouble. Only the rate is a mean.
@@ -18,14 +18,14 @@ _MIN_AGE_SECONDS = 0.001
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkStats:
-    """The figures of a link, or of all links, in a span of time.
+    """The statistics of a link, or of all links, in a span of time.
 
     Attributes:
         p50_seconds: Median age of delivered changes; None if there were none.
         p95_seconds: Their 95th percentile.
         oldest_seconds: Age of the oldest waiting change; 0 if none waited.
         waiting: Number of changes that waited.
-        parked: Number of changes that waited for a person.
+        parked: Number of changes that needed an operator.
     """
 
     p50_seconds: float | None = None
@@ -92,7 +92,7 @@ class AgeHistogram:
         self._counts += others._counts
 
     def percentile(self, share: float) -> float | None:
-        """Return the age that a share (> 0, <= 1) of all changes did not exceed, or None."""
+        """Return the age at a quantile (> 0, <= 1), or None if the histogram is empty."""
         wanted = math.ceil(share * self._counts.total())
         for number in sorted(self._counts):
             wanted -= self._counts[number]

@@ -16,7 +16,7 @@ _SETTING_KINDS = frozenset({EventKind.PUT_BUCKET_SETTING, EventKind.DELETE_BUCKE
 
 
 def local_only_reason(kind: str, payload: Mapping[str, Any]) -> str:
-    """Return why a change stays in its region, for people; "" if rules may send it."""
+    """Return a readable reason why a change is not replicated; "" if rules may send it."""
     if kind == EventKind.DELETE_BUCKET:
         return "a bucket's deletion stays in its region"
     if kind == EventKind.PUT_OBJECT_TIER:

@@ -1,6 +1,6 @@
-"""Replication rules, and which of them decides about an object.
+"""Replication rules, and the choice of the rule that applies to an object.
 
-A bucket goes to one bucket of a region. If several rules lead there, the one with the highest
+A bucket goes to one bucket of a region. If several rules target it, the one with the highest
 priority that selects an object decides how it is sent, as with Amazon's rules. Rules of the same
 priority are ordered by name.
 """
@@ -136,7 +136,7 @@ class Rule:
         return tuple(step for step in self.transforms if step.get("kind") == "prefix")
 
     def shares_route_with(self, other: "Rule") -> bool:
-        """Return whether both rules lead from one owner's bucket to one region."""
+        """Return whether both rules replicate the same owner's bucket to the same region."""
         is_same_owner = self.owner == other.owner or not (self.owner and other.owner)
         return is_same_owner and (self.bucket, self.region) == (other.bucket, other.region)
 
@@ -200,7 +200,7 @@ def object_properties(event: ReplicationEvent) -> ObjectProperties:
 
 
 def mismatch_reason(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
-    """Return why a rule does not send an event of the log, for people; "" if it sends it."""
+    """Return a readable reason why a rule does not send an event; "" if it sends it."""
     if event.bucket != rule.bucket:
         return f"it applies to the bucket {rule.bucket}"
     if not rule.is_enabled:

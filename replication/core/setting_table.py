@@ -22,7 +22,7 @@ class Scope(Enum):
 
 
 class Standby(Enum):
-    """What a site needs of a setting in order to replace this one."""
+    """How a setting must be configured on a standby site."""
 
     SAME = auto()
     # The same value, but a weaker one must not reach it without approval there.

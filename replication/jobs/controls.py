@@ -37,7 +37,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
     With `restart`, an open job restarts from the first key.
 
     Raises:
-        ControlError: The same job is open already, or the order is invalid.
+        ControlError: The same job is open already, or the spec is invalid.
     """
     if order.region and not ReplicationRegion.objects.filter(name=order.region).exists():
         raise ControlError(f"There is no remote region {order.region!r}. Add it first.")
@@ -144,7 +144,7 @@ def _set_desired_state(
 
 
 def prune_finished_jobs(jobs: QuerySet[Any], kept: int) -> None:
-    """Delete all but the newest `kept` ended jobs of this node."""
+    """Delete all but the newest `kept` finished jobs of this node."""
     ended = jobs.exclude(state__in=OPEN_STATES).order_by("-pk")
     oldest_kept = ended.values_list("pk", flat=True)[kept - 1 : kept].first()
     if oldest_kept is not None:

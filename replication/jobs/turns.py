@@ -53,7 +53,7 @@ class Turn(Generic[J]):
         return cls(job, seconds_max) if taken else None
 
     def should_continue(self) -> bool:
-        """Return whether there is time left and the job is still to run."""
+        """Return whether there is time left and the job should keep running."""
         return clock.monotonic() < self._ends_at and not self.is_halted()
 
     def is_halted(self) -> bool:
@@ -129,7 +129,7 @@ class JobHandler:
 
     Attributes:
         work: Works on a job while `turn.should_continue()`, and calls `turn.finish()` at its end.
-        check: Raises `ControlError` for an invalid order.
+        check: Raises `ControlError` for an invalid spec.
         is_due: Whether a running job has anything to do now.
         ends_on_error: Whether an error fails the job; otherwise the next turn retries.
         started_by: If `POST /api/jobs/` cannot start this kind: what to use instead.
@@ -146,7 +146,7 @@ kinds: dict[str, JobHandler] = {}
 
 
 def run_jobs(jobs: Iterable[Job]) -> bool:
-    """Give each job a turn; return whether one of them could go on at once."""
+    """Give each job a turn; return whether one ran out of time and can continue at once."""
     ends_at = clock.monotonic() + ROUND_SECONDS_MAX
     is_cut_off = False
     for job in jobs:

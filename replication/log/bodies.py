@@ -1,4 +1,4 @@
-"""Finds the bytes of an object: in the database, on the disk, at an S3 endpoint, or at a member."""
+"""Reads an object's bytes from the database, the disk, an S3 endpoint or a member."""
 
 import logging
 from collections.abc import Iterable, Iterator
@@ -27,13 +27,13 @@ BLOB_PATH = "/_cluster/blob/"
 # Longest search for a member that sends a body, and longest wait for one of them.
 FIND_SECONDS_MAX = 20.0
 READ_TIMEOUT_SECONDS = 10.0
-# So many bytes can be checked before the answer begins.
+# So many bytes can be checked before the response begins.
 VERIFY_UPFRONT_BYTES_MAX = 64 * 2**20
 NOT_FOUND = 404
 
 
 def is_inline(size_bytes: int) -> bool:
-    """Return whether a body of this size travels inside its event."""
+    """Return whether a body of this size is inlined in its event."""
     return size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
 
 
@@ -103,7 +103,7 @@ def open_body(
     """Return the bytes of an object, or a range of them, from this node or from a member.
 
     The first chunk is read before this returns, so a missing body raises an error instead of
-    breaking off the answer.
+    truncating the response.
 
     Args:
         start: First byte, from 0.
@@ -257,7 +257,7 @@ def blob_path(sha256: str, size_bytes: int) -> str:
 
 
 def _fetch_from_members(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
-    """Yield a range from the members. If one breaks off, the next one goes on.
+    """Yield a range from the members. If a transfer fails, the next member continues it.
 
     Raises:
         BodyMissing: No member was found that sends it within `FIND_SECONDS_MAX`.
@@ -290,7 +290,7 @@ class _PeerReader:
         self.has_none = False
 
     def read(self, path: str, start: int, length: int) -> Iterator[bytes]:
-        """Yield what the member sends, and note how well it answers."""
+        """Yield the member's response, and record its latency or failure."""
         asked_at, is_first = clock.monotonic(), True
         try:
             with transport.client(self._node).open_stream(
@@ -331,7 +331,7 @@ def covers_all_members(node_ids: set[str]) -> bool:
 def queue_for_healing(
     kind: ItemKind, bodies: Iterable[tuple[str, int, int]], *, why: str = ""
 ) -> None:
-    """Save bodies that must be checked or fetched; those that are saved already are tried again.
+    """Queue bodies to be verified or fetched; those already queued are retried.
 
     Args:
         bodies: SHA-256, size in bytes, and number of good copies elsewhere of each.
@@ -364,7 +364,7 @@ def _upsert_healing_items(rows: list[HealingItem]) -> None:
 
 
 def report_damage(sha256: str, size_bytes: int, why: str) -> None:
-    """Save that a body is damaged here; never raises.
+    """Record that a body is damaged on this node; never raises.
 
     The caller goes on with another copy, so it must not fail because the database does.
     """

@@ -30,14 +30,14 @@ def holder_ids(sha256: str) -> list[str]:
 
 
 def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
-    """Return the members that take the copies of a new body, given those that can be reached."""
+    """Return the members that store the replicas of a new body, given the reachable ones."""
     return write_targets(
         current_plan().holders(sha256, 0), reachable, settings.RS3GW_REPLICATION_FACTOR
     )
 
 
 def current_violations() -> tuple[str, ...]:
-    """Return, as sentences, what placement cannot promise now; nothing for a single node."""
+    """Return the placement requirements that are violated now; none for a single node."""
     if not conf.is_enabled():
         return ()
     return violations(current_plan(), settings.RS3GW_REPLICATION_FACTOR)

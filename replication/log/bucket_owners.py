@@ -1,4 +1,4 @@
-"""Looks up whose bucket a name stood for; `replication.log.core.owner_periods` decides."""
+"""Looks up the past owners of bucket names; the logic is in `core.owner_periods`."""
 
 from collections.abc import Iterable
 
@@ -82,7 +82,7 @@ def current_owners(names: Iterable[str]) -> dict[str, str]:
 
 
 def status_of(name: str, owner: str) -> BucketStatus:
-    """Return what has become of an owner's bucket."""
+    """Return whether an owner's bucket exists, was deleted or has another owner now."""
     return owner_periods.status_of(owner, current_owner(name))
 
 
@@ -133,7 +133,7 @@ def incarnations_of_former_owners(names: Iterable[str]) -> list[str]:
 
 
 def is_name_referenced(name: str) -> bool:
-    """Return whether anything is set up for a name; then its deleted buckets must stay known."""
+    """Return whether any configuration refers to a name; then its deleted buckets are kept."""
     registers_of_name = Register.objects.filter(
         Q(scope="write-hold", name=name)
         | Q(scope="bandwidth", name=f"bucket/{name}")

@@ -56,17 +56,17 @@ _STATES_DEPENDING_ON_OBJECTS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class ResolvedBucket:
-    """The bucket of an incarnation's objects; changes that its deletes had `seen` are dropped."""
+    """The bucket that stores an incarnation's objects; changes in `seen` were deleted with it."""
 
     bucket: Bucket
     seen: VectorClock
 
     def is_covered_by_delete(self, event: ReplicationEvent) -> bool:
-        """Return whether a delete of the bucket had seen this event."""
+        """Return whether the causal context of a bucket delete covers this event."""
         return self.seen.covers(event.actor, event.seq)
 
     def depends_on_objects(self) -> bool:
-        """Return whether an object that comes or goes may change whether the bucket is served."""
+        """Return whether adding or removing an object may change whether the bucket is served."""
         return self.bucket.state in _STATES_DEPENDING_ON_OBJECTS
 
     def purge_tombstones(self) -> None:
@@ -92,7 +92,7 @@ def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp:
 
 
 def create_from_record(incarnation: str, record: Mapping[str, object]) -> None:
-    """Apply the creation of a bucket as `transport.creation_record` describes it."""
+    """Apply the creation of a bucket as `event_transport.creation_record` describes it."""
     apply_create(
         name=str(record["name"]),
         incarnation=incarnation,
@@ -112,7 +112,7 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
 
 
 def delete_context_for(bucket: Bucket) -> VectorClock | None:
-    """Return what a delete of this bucket has seen, None while changes are on their way here."""
+    """Return the causal context for deleting this bucket; None while changes are in flight."""
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
     contents = list(bucket_rows.bucket_histories(bucket))
@@ -122,7 +122,7 @@ def delete_context_for(bucket: Bucket) -> VectorClock | None:
 
 
 def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: VectorClock) -> None:
-    """Apply the deletion of a bucket on another node, which had seen `seen` of it."""
+    """Apply another node's deletion of a bucket, whose causal context is `seen`."""
     names: set[str] = set()
     for incarnation in incarnations:
         row = Bucket.objects.filter(incarnation=incarnation).first()
@@ -172,7 +172,7 @@ def find_known_bucket(incarnation: str) -> ResolvedBucket | None:
 
 
 def earlier_delete_context(incarnation: str) -> VectorClock:
-    """Return what this region wrote to earlier buckets of the same name that were deleted here."""
+    """Return this region's part of the delete contexts of earlier buckets of the same name."""
     # Each batch to another region asks, and few names had an earlier bucket.
     if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
         return VectorClock()
@@ -220,13 +220,13 @@ class BucketResolver:
         return None if place.is_covered_by_delete(event) else place
 
     def recompute_if_needed(self, place: ResolvedBucket) -> None:
-        """Settle a bucket after an object came or went, if that may change whether it is served."""
+        """Recompute a bucket after an object changed, if that may change whether it is served."""
         if place.depends_on_objects():
             recompute_bucket_rows(base_name(place.bucket))
             self.clear_cache()
 
     def clear_cache(self) -> None:
-        """Look the buckets up again, because one of them has changed."""
+        """Clear the cache, because one of the buckets has changed."""
         self._known.clear()
 
 
@@ -251,7 +251,7 @@ def other_incarnations(incarnation: str) -> list[str]:
 
 
 def restore_displaced_buckets() -> None:
-    """Give buckets their names back that an earlier release gave to copies from other regions."""
+    """Restore the bucket names that an earlier release gave to copies from other regions."""
     own = settings.RS3GW_REGION
     for hidden in Bucket.objects.filter(state=BucketState.RENAMED, region=own):
         holder = storage_selectors.find_bucket(base_name(hidden))
@@ -268,7 +268,7 @@ def served_since_hlc(bucket: Bucket) -> int:
 
 
 def recompute_bucket_rows(name: str) -> None:
-    """Compute the rows of a name from all that is known of it."""
+    """Recompute the bucket rows of a name from all its known generations."""
     similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
     known = [_generation(row, name) for row in rows.values()]

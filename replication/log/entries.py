@@ -110,7 +110,7 @@ def is_copy(event: ReplicationEvent) -> bool:
 
 
 def placing_of(event: ReplicationEvent) -> int:
-    """Return what rules decided about the copy of an object; an invalid value counts as none."""
+    """Return the rules' placement decision for a copy; an invalid value counts as none."""
     found = event.payload.get(PLACED, HERE)
     return found if isinstance(found, int) and 0 <= found < 2**63 else HERE
 
@@ -145,7 +145,7 @@ def _delete_kind(entry: Entry) -> EventKind:
 
 
 def _delete_payload(entry: Entry) -> dict[str, object]:
-    """Return the payload of a delete; rules select by what the deleted object was like."""
+    """Return the payload of a delete; rules filter by the deleted object's properties."""
     payload: dict[str, object] = {}
     if headers := entry.headers.to_json():
         headers.pop(TIER, None)

@@ -111,7 +111,7 @@ class UploadSettling(Rs3gwError):
 
 
 class DestinationRefused(PeerRefused):
-    """A destination refused a request or must not be contacted; its link gets the `outcome`."""
+    """A destination refused a request or must not be contacted; its breaker records `outcome`."""
 
     code = "DestinationRefused"
 
@@ -131,7 +131,7 @@ class NotStored(DestinationRefused):
 
 
 class EventRefused(Rs3gwError):
-    """A destination refuses one change, though it takes others; a person must act."""
+    """A destination rejects one change but accepts others; an operator must act."""
 
     code = "EventRefused"
 

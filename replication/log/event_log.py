@@ -71,7 +71,7 @@ def remove_event(event: ReplicationEvent) -> None:
 
 
 def read_after(shard: int, position: int, limit: int) -> list[LogEntry]:
-    """Return up to `limit` entries of a shard behind `position`, in order."""
+    """Return up to `limit` entries of a shard after `position`, in order."""
     return _entries_from_rows(database.fetch_all(_AFTER, (shard, position, limit)))
 
 

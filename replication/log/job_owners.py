@@ -1,4 +1,4 @@
-"""Tells whether a job still has its bucket: that of the owner at the job's start."""
+"""Checks whether a job's bucket still has the owner that it had at the job's start."""
 
 from django.conf import settings
 
@@ -25,7 +25,7 @@ def owner_of(job: CopyJob) -> str:
 
 
 def bucket_status(job: CopyJob) -> BucketStatus:
-    """Return what has become of a job's bucket; a job for all buckets loses none."""
+    """Return the status of a job's bucket; always present for a job over all buckets."""
     if not job.bucket:
         return BucketStatus.PRESENT
     return bucket_owners.status_of(job.bucket, owner_of(job))
@@ -36,6 +36,6 @@ def is_of_former_owner(job: CopyJob) -> bool:
 
 
 def lost_bucket_message(job: CopyJob) -> str:
-    """Return a sentence if a job has lost its bucket, else ""."""
+    """Return a message if a job's bucket was deleted or has another owner, else ""."""
     status = bucket_status(job)
     return describe(status, job.bucket, owner_of(job)) if status.is_lost else ""

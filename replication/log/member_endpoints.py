@@ -170,7 +170,7 @@ DIGEST = Endpoint("POST", "/_cluster/digest", request=JSON_OBJECT, answer=JSON_O
 
 
 class KeyRequest(TypedDict):
-    """The answer is empty if the key's versions have this digest there too."""
+    """The response is empty if the key's versions have the same digest on the peer."""
 
     bucket: str
     key: str

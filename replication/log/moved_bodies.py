@@ -1,4 +1,4 @@
-"""What the log and healing need to know about bodies that were moved to a storage class."""
+"""Queries about bodies that were moved to a storage class, for the log and for healing."""
 
 from collections.abc import Iterator
 

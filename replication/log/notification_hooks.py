@@ -1,4 +1,4 @@
-"""Where the log calls bucket notifications; `rs3gw.wiring` connects the slots."""
+"""Hooks from the log to bucket notifications; `rs3gw.wiring` connects the slots."""
 
 from replication.core.events import ReplicationEvent
 from rs3gw.common.slots import Slot

@@ -1,4 +1,4 @@
-"""Answers other nodes: batches of events, bodies by hash, and multipart uploads.
+"""Views for other nodes: batches of events, bodies by hash, and multipart uploads.
 
 At most `RS3GW_APPLY_QUEUE_MAX` batches are applied at once, which is less than the threads of the
 cluster port. So heartbeats are answered under any load. Further batches are refused with 429, and
@@ -101,7 +101,7 @@ def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
 # This view reads the batch itself, because it must take a slot before it decodes anything.
 @signed(scopes=EVENTS.scopes)
 def events(request: SignedRequest) -> HttpResponse:
-    """Apply a batch of events and answer with the result of each."""
+    """Apply a batch of events and respond with the result of each."""
     if request.method != EVENTS.method:
         return _error_response(405, "MethodNotAllowed", "Send a batch with POST.")
     if not _apply_slots.acquire(blocking=False):
@@ -144,7 +144,7 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
             outcomes=dict(collections.Counter([result.code for result in results])),
         )
 
-    # The log line is written after the answer is sent, because a writer may wait for it.
+    # The log line is written after the response is sent, because a writer may wait for it.
     response._resource_closers.append(log)  # type: ignore[attr-defined]
     if is_member:
         response[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())
@@ -178,7 +178,7 @@ def _members_header(electorate: Electorate) -> str:
 
 @serve(WANTED_BODIES)
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
-    """Answer which of the named bodies this node wants to be sent."""
+    """Return which of the offered bodies this node needs."""
     hashes = [sha256 for sha256, _ in offer["bodies"][:WANTED_MAX]]
     must_take, from_member = set(offer.get("take", [])), caller.is_member
     wanted = [

@@ -1,4 +1,4 @@
-"""What the log needs to know about other regions.
+"""Hooks through which the log reaches the code for other regions.
 
 The log sends events between the members of this region. Rules and pairings decide what other
 regions get and may send. The log does not know them, so `rs3gw.wiring` connects these slots to
@@ -29,7 +29,7 @@ class Gate(Protocol):
         """Check the change of a key against locks and history, in the transaction."""
 
     def record_refusals(self) -> None:
-        """Show this region's operators what was refused, after the transaction."""
+        """Record the refusals for this region's operators, after the transaction."""
 
 
 # The regions that share settings with this one.

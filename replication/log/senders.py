@@ -18,7 +18,7 @@ from replication.models import Delivery
 
 @dataclass(frozen=True, slots=True)
 class OutgoingEvent:
-    """An event of the log on its way to a destination.
+    """A log event that is being sent to a destination.
 
     Attributes:
         rule: The rule that sends it to another region; None on the way to a member.
@@ -63,7 +63,7 @@ class Sender(Protocol):
         Bodies go through `throttling.paced`, which keeps them within the bandwidth limits.
 
         Raises:
-            PeerError: The destination did not take them; the fate of the events is unknown.
+            PeerError: The destination did not accept them; they may have been applied.
             Halted: The transfer must end; it can go on later from where it stopped.
         """
 

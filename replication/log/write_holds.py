@@ -1,4 +1,4 @@
-"""Holds the writes to a bucket in this region while another region is its main site.
+"""Refuses writes to a bucket in this region while another region is its main site.
 
 A hold is a register under the bucket's name, and applies to the buckets of the account that had the
 name then. Every write needs it, so the bucket's row has a copy: `Bucket.writes_held_for`. Changes
@@ -14,7 +14,7 @@ SCOPE = "write-hold"
 
 
 def holding_region(bucket_name: str, owner: str | None = None) -> str:
-    """Return the region that takes a bucket's writes instead of this one; "" if none does.
+    """Return the region that accepts a bucket's writes instead of this one; "" if none does.
 
     Args:
         owner: The owner of the bucket; by default of the one that has the name now.

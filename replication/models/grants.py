@@ -4,7 +4,7 @@ from django.db import models
 
 
 class Unsent(models.TextChoices):
-    """A change of a row that this node has yet to write to its register."""
+    """A change of a row that this node has not yet written to its register."""
 
     NOTHING = ""
     SAVE = "save"

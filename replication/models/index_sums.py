@@ -1,4 +1,4 @@
-"""Tables of `replication.repair.anti_entropy.index_sums`. All of them can be computed anew."""
+"""Tables of `replication.repair.anti_entropy.index_sums`. All of them can be recomputed."""
 
 from django.db import models
 
@@ -45,7 +45,7 @@ class IndexSum(models.Model):
 class IndexSumState(models.Model):
     """The single row that says whether the sums cover the index, and where recounting continues.
 
-    Whoever changes sums replaces `revision`, so that two processes never add the same change.
+    Each change of sums replaces `revision`, so that two processes never add the same change.
     """
 
     revision = models.CharField(max_length=32, default="")

@@ -1,4 +1,4 @@
-"""Jobs: work that takes a while, can be paused, and goes on after a restart."""
+"""Jobs: long-running work that can be paused, and resumes after a restart."""
 
 from typing import Any, ClassVar
 
@@ -63,7 +63,7 @@ class Job(models.Model):
 
     @property
     def seconds_left(self) -> float | None:
-        """How long the job still takes at its rate so far; None when it is over, or has no rate."""
+        """The remaining time at the average rate; None when the job has ended or has no rate."""
         done, total = (getattr(self, name) for name in self.AMOUNTS)
         return seconds_left(done, total, self.worked_seconds) if self.is_open else None
 
@@ -149,7 +149,7 @@ class HealingJob(Job):
 
 
 class Comparison(DifferingKeys, Job):
-    """One comparison of this node's index with another node's, asked for or by schedule."""
+    """One comparison of this node's index with another node's, requested or scheduled."""
 
     kind = "compare"
     PROGRESS = (
@@ -212,7 +212,7 @@ class CopyJob(DifferingKeys, Job):
     """A job of the whole region, such as copying a bucket to another one.
 
     Every node has the row, and one of them works on it. Two registers of its name replicate the
-    operators' request and the progress. Repeating an order restarts the job, and `run` counts how
+    operators' request and the progress. Repeating a request restarts the job, and `run` counts how
     often that happened.
 
     `cursor_*` is the last bucket and key that was done. `differing` keys differed, `repaired` of

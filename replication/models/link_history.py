@@ -48,7 +48,7 @@ class LinkSample(Sample):
 
 
 class NodeSample(Sample):
-    """All links of the region together, as this node knew them, and what waited for a person.
+    """All links of the region combined, as this node knew them, and the open conflicts.
 
     `late` lists the rules whose changes had waited longer than their target: name, target in
     seconds, and since when they waited, in milliseconds.

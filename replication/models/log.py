@@ -54,7 +54,7 @@ class ReplicationEventRecord(models.Model):
 
     @property
     def public_payload(self) -> dict[str, Any]:
-        """The payload without values of settings and without key material, for people to see."""
+        """The payload for display, without values of settings and without key material."""
         payload = {name: value for name, value in self.payload.items() if name != "value"}
         headers = payload.get("headers")
         if isinstance(headers, dict) and isinstance(headers.get("encryption"), dict):

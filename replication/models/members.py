@@ -79,7 +79,7 @@ class Eviction(models.Model):
 class SkippedEvent(models.Model):
     """Events of this node that a member will never be sent, or all members if `destination` is "".
 
-    Members are told until they have closed the gap; otherwise their frontier would stop there.
+    Members are notified until they have closed the gap; otherwise their frontier would stop there.
     """
 
     destination = models.CharField(max_length=63, blank=True, default="")
@@ -150,7 +150,7 @@ class BucketFarewell(models.Model):
 
 
 class UpkeepCount(models.Model):
-    """How many rows of a kind were removed because nobody needs them any more."""
+    """The number of obsolete rows of one kind that were removed."""
 
     name = models.CharField(primary_key=True, max_length=24)
     removed = models.BigIntegerField(default=0)

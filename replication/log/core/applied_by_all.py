@@ -1,4 +1,4 @@
-"""Computes what every member of a region has applied, and which deletes can be forgotten.
+"""Computes the stable frontier of a region, and which tombstones can be collected.
 
 Each member reports how far it has applied each writer's changes, and up to where none of a writer's
 events is left in its log.
@@ -37,7 +37,7 @@ class MemberProgress:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommonProgress:
-    """What all registered members have, as far as this node knows.
+    """The progress common to all registered members, as far as this node knows.
 
     Attributes:
         stable: The number up to which everyone has applied each writer's changes.
@@ -53,7 +53,7 @@ class CommonProgress:
     ahead: tuple[str, ...] = ()
 
     def is_settled(self, value: Sibling) -> bool:
-        """Return whether nothing that a value follows, or that is concurrent with it, can arrive.
+        """Return whether no change that precedes a value, or is concurrent with it, can arrive.
 
         What it follows may be by a writer whose disk is gone; nobody sends that any more.
         """
@@ -78,7 +78,7 @@ class CommonProgress:
 def common_progress(
     own: MemberProgress, others: Mapping[str, MemberProgress | None]
 ) -> CommonProgress:
-    """Return what everyone has.
+    """Return the progress common to all members.
 
     Args:
         own: The progress of this node, read after the others' reports were saved.
@@ -148,7 +148,7 @@ def collectable_siblings(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BacklogLimits:
-    """How much may wait for one destination; 0 for no limit."""
+    """The maximum backlog of one destination; 0 for no limit."""
 
     events: int = 0
     size_bytes: int = 0
@@ -158,7 +158,7 @@ class BacklogLimits:
 def exceeded_limit(
     limits: BacklogLimits, *, events: int, size_bytes: int, age_seconds: float
 ) -> str:
-    """Return which limit a destination exceeds, in words; "" for none."""
+    """Return a message naming the limit that a destination exceeds; "" for none."""
     if limits.events and events > limits.events:
         return f"{events:,} changes are waiting for it; the limit is {limits.events:,}"
     if limits.size_bytes and size_bytes > limits.size_bytes:
@@ -172,7 +172,7 @@ def exceeded_limit(
 
 
 def may_evict(*, registered: int, reachable: int, evicted: int) -> bool:
-    """Return whether one more member may be evicted without a person's decision.
+    """Return whether one more member may be evicted without an operator's decision.
 
     A minority that was cut off must not evict the majority, and the members that stay must be a
     majority.

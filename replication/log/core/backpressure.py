@@ -1,6 +1,6 @@
-"""Backpressure: what writers notice if other nodes are far behind.
+"""Backpressure: slows down or rejects writes when other nodes are far behind.
 
-Above the soft limit, answers to writes have a header with the age of the backlog. Above the hard
+Above the soft limit, write responses have a header with the age of the backlog. Above the hard
 limit, the policy decides: nothing more, a delay that grows with the backlog, or a refusal.
 """
 
@@ -48,10 +48,10 @@ class BackpressureLimits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackpressureDecision:
-    """What happens to a write.
+    """The backpressure to apply to a write.
 
     Attributes:
-        exceeds_soft_limit: A soft limit is exceeded, so the answer has the header.
+        exceeds_soft_limit: A soft limit is exceeded, so the response has the header.
         delay_seconds: How long the write is delayed; 0 to DELAY_SECONDS_MAX.
         is_refused: The write is refused before its body is read.
     """

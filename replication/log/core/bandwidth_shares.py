@@ -64,7 +64,7 @@ class LimitState:
 
 @dataclass(frozen=True, slots=True)
 class ActiveLimit:
-    """A limit that holds now: its name, and its bytes per second, > 0."""
+    """A limit in effect now: its name, and its bytes per second, > 0."""
 
     name: str
     bytes_per_second: float
@@ -90,7 +90,7 @@ def refilled(level: LimitState, bytes_per_second: float, now: float) -> LimitSta
 def _pay_debts(
     accounts: Mapping[Traffic, TrafficAccount], granted: float
 ) -> tuple[Mapping[Traffic, TrafficAccount], float]:
-    """Divide bytes among debtors by weight; what one does not need goes to the others."""
+    """Divide bytes among the classes in debt by weight; a surplus goes to the others."""
     paid = dict(accounts)
     owing = [traffic for traffic, account in accounts.items() if account.owed > 0]
     while owing and granted > 0:
@@ -148,7 +148,7 @@ def wait_seconds(
     *,
     now: float,
 ) -> float:
-    """Return how long to wait before asking again whether taken bytes are paid; 0.0 if they are.
+    """Return the delay before rechecking whether taken bytes are paid; 0.0 if they are.
 
     The wait is right if nobody takes more meanwhile. A limit that is new since the take does not
     count.

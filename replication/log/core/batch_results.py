@@ -1,4 +1,4 @@
-"""Decides what goes into a lane's batch, and what the lane does with the results.
+"""Plans a lane's batches, and classifies their results.
 
 Every event that was sent is then delivered, to be retried, or parked; none is lost. The lane's
 position moves past all of them, so an event that failed never blocks the others.
@@ -43,7 +43,7 @@ class RetryPlan:
 
 @dataclass(frozen=True, slots=True)
 class ParkPlan:
-    """An event that waits for a person."""
+    """An event to park until an operator acts."""
 
     position: int
     reason: str
@@ -168,6 +168,6 @@ def lane_back_off(attempt: int, rng: random.Random) -> float:
 
 
 def busy_wait_seconds(asked_seconds: float, rng: random.Random) -> float:
-    """Return the wait for a busy destination: a bit longer than it asks for."""
+    """Return the delay for a busy destination: its Retry-After plus jitter."""
     asked = min(BUSY_SECONDS_MAX, max(BUSY_SECONDS_MIN, asked_seconds))
     return asked * (1 + rng.random() / 2)

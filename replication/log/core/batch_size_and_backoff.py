@@ -1,4 +1,4 @@
-"""Decides how much to send to a destination at once, and when to try again after a failure.
+"""Adaptive batch size for a destination, and backoff after a failure.
 
 A window is a share of a full batch. It grows step by step while the destination takes batches
 quickly, and is halved if the destination is busy. At least one event is always sent.
@@ -49,7 +49,7 @@ class Window:
 
 
 def recovery_window(*, now: float, limits: RampLimits) -> Window:
-    """Return the window of a destination that has just come back."""
+    """Return the window of a destination that has just recovered."""
     return Window(share=min(1.0, limits.start_share), moved_at=now)
 
 

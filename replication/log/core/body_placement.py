@@ -36,7 +36,7 @@ class NodeView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """The members that take bodies, and why others do not.
+    """The members that store bodies, and why others do not.
 
     Attributes:
         members: The members that count, by name; one with weight 0 only gives bodies away.
@@ -49,7 +49,7 @@ class Plan:
     withheld: str = ""
 
     def key(self) -> str:
-        """Return a text that changes if bodies have to move."""
+        """Return a fingerprint that changes if bodies have to move."""
         return "\n".join(f"{m.node_id} {m.weight:g} {m.zone}" for m in self.members if m.weight)
 
     def holders(self, sha256: str, replication_factor: int) -> list[str]:
@@ -214,7 +214,7 @@ class Move:
 def planned_moves(
     shards: Mapping[int, Load], before: Plan, after: Plan, replication_factor: int
 ) -> list[Move]:
-    """Return what moves if one plan replaces another, largest first.
+    """Return the transfers needed if one plan replaces another, largest first.
 
     A member that gains a shard gets it from one that loses it, else from the best holder.
     """
@@ -235,7 +235,7 @@ def planned_moves(
 def load_by_member(
     shards: Mapping[int, Load], plan: Plan, replication_factor: int
 ) -> dict[str, Load]:
-    """Return what each member of a plan would keep."""
+    """Return the load that each member would have under a plan."""
     by_member = {member.node_id: Load() for member in plan.members}
     for shard, load in shards.items():
         for node_id in plan.holders(_hash_in_shard(shard), replication_factor):
@@ -250,7 +250,7 @@ def _hash_in_shard(shard: int) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastScan:
-    """What is known of the last walk over all bodies.
+    """The state of the last scan of all bodies.
 
     Attributes:
         plan_key: Key of the plan with which it began; None if there was no walk.
@@ -267,7 +267,7 @@ class LastScan:
 def next_scan(
     history: LastScan, plan: Plan, *, now: float, interval_seconds: float
 ) -> tuple[str, str] | None:
-    """Return kind and reason of the next walk over all bodies, or None.
+    """Return kind and reason of the next scan of all bodies, or None.
 
     A walk under way is replaced if bodies have to move elsewhere by now, unless an operator paused
     it.

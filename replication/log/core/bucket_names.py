@@ -77,7 +77,7 @@ class BucketFamily:
 def delete_context(
     contents: Iterable[VectorClock], frontiers: Mapping[int, int]
 ) -> VectorClock | None:
-    """Return what the delete of a bucket that is empty here has seen.
+    """Return the causal context for deleting a bucket that is empty here.
 
     The result covers everything up to a number of each writer. If an event below that number is
     still on its way, the delete would remove it unseen, so there is no result then.

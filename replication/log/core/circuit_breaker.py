@@ -5,7 +5,7 @@ destination only does not answer, a single one if trying again cannot help, as w
 full. After a wait that doubles with each opening, one small probe decides whether it closes or
 stays open.
 
-An operator may force it open or closed for some time; results are still noted meanwhile.
+An operator may force it open or closed for some time; results are still recorded.
 """
 
 import random
@@ -194,7 +194,7 @@ def begin_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Break
 
 
 def after_inbound_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
-    """Return the breaker after a message from its destination has arrived: it is probed soon.
+    """Return the breaker after an inbound message from its destination: it is probed soon.
 
     That holds only if the destination did not answer. After an error, it was known to be up anyway.
     """

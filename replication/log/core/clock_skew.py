@@ -1,4 +1,4 @@
-"""Decides how long a change waits that a destination refused because its time is in the future.
+"""Computes the retry delay of a change that was rejected for a timestamp in the future.
 
 Every release tells how far ahead the change is in the message of its refusal, so the sender reads
 it from there.

@@ -1,4 +1,4 @@
-"""Consistency: who must confirm a write, and who is asked before a read.
+"""Consistency levels: the acknowledgements that writes need, and the quorum of reads.
 
 A majority is counted over the *registered* members, not over the reachable ones. Otherwise each
 side of a network partition would have a majority.
@@ -54,7 +54,7 @@ DEFAULT = Consistency()
 def make_consistency(
     write: str = "", read: str = "local", degrade_after_seconds: int = 0
 ) -> Consistency:
-    """Return the settings that a form or a request gives.
+    """Validate and return consistency settings from a form or a request.
 
     Raises:
         BadConsistency: A value is invalid; the message names the valid ones.
@@ -88,7 +88,7 @@ def parse(text: str) -> Consistency:
 
 
 def is_degraded(wanted: Consistency, silences_seconds: Iterable[float]) -> bool:
-    """Return whether a bucket takes writes without the members that must confirm them.
+    """Return whether a bucket accepts writes without the members that must confirm them.
 
     Args:
         silences_seconds: For how long each unreachable member has been silent.
@@ -115,7 +115,7 @@ def acks_needed(mode: ReplicationMode, members: int) -> int:
 def write_targets(
     order: Sequence[str], reachable: Collection[str], replication_factor: int
 ) -> list[str]:
-    """Return the members that take the copies of a new body.
+    """Return the members that store the replicas of a new body.
 
     The next member in order replaces one that cannot be reached.
 
@@ -159,6 +159,6 @@ class AckTracker:
         self._awaited.discard(node_id)
 
     def revoke_ack(self, node_id: str) -> None:
-        """Cancel a member's confirmation, because it has lost its disk."""
+        """Revoke a member's acknowledgement, because it has lost its disk."""
         self._awaited.discard(node_id)
         self._acked.discard(node_id)

@@ -69,7 +69,7 @@ class ItemResult:
 
     Attributes:
         code: `applied`, `duplicate`, `superseded`, `parked` and others.
-        reason: For people.
+        reason: A readable explanation.
         newer: What readers see there instead, if the event's writer had not seen it.
     """
 

@@ -32,7 +32,7 @@ NO_KEY = b"\0" * KEY_ID_BYTES
 
 
 class BrokenStream(ValueError):
-    """The stream was changed on its way, or encrypted with an unknown key."""
+    """The stream was altered in transit, or encrypted with an unknown key."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ class ReportedLink:
         kind: `member` or `region`.
         waiting: Number of changes that have not arrived.
         lag_seconds: Age of the oldest of them.
-        parked: Number of changes that wait for a person.
+        parked: Number of changes that need an operator.
     """
 
     kind: str

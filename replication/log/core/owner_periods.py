@@ -1,4 +1,4 @@
-"""Decides whose bucket a name stood for at a time.
+"""Determines which account owned a bucket name at a given time.
 
 Rules, jobs, limits and write holds refer to a bucket by its name. Each belongs to the account that
 owned the bucket when it was made. It applies again if that account creates the bucket again, and
@@ -15,7 +15,7 @@ _DELETED = " (deleted)"
 
 
 class BucketStatus(StrEnum):
-    """What has become of the bucket that something was set up for."""
+    """The current status of the bucket that a rule, job or limit was created for."""
 
     PRESENT = "present"
     NOT_CREATED = "not_created"

@@ -93,7 +93,7 @@ class _ApplyError(Exception):
 
 
 class _BatchState:
-    """What is known of a batch while its events are applied.
+    """The working state of a batch while its events are applied.
 
     Attributes:
         gate: None for a batch of a member.
@@ -292,7 +292,7 @@ def _apply_all(
 def _apply_or_redirect_to_stand_in(
     event: ReplicationEvent, state: _BatchState, *, is_duplicate: bool
 ) -> tuple[ItemResult, int | None]:
-    """Apply an event. If this region has its version in another place, that goes to a stand-in."""
+    """Apply an event, or redirect it to a stand-in if its version is stored elsewhere here."""
     if state.gate is not None and (event.actor, event.seq) in state.may_be_elsewhere:
         outcome = stand_ins.apply(
             event, state.places, state.batch.inline_bodies, state.gate.protect
@@ -326,7 +326,7 @@ def _apply_unless_protected(
 def _bulk_write_new_keys(
     events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
 ) -> frozenset[Dot]:
-    """Write the objects whose keys hold nothing here with a few statements for all of them."""
+    """Bulk-insert the objects whose keys have no versions on this node."""
     new = [e for e in events if entries.is_copy(e) or not ranges[e.actor].contains(e.seq)]
     new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
     try:
@@ -503,7 +503,7 @@ def shard_of(event: ReplicationEvent) -> int:
 
 
 def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
-    """Move this node's clocks, so that its later changes get later times than these events.
+    """Advance this node's clocks, so that its later changes are ordered after these events.
 
     Shards are locked in ascending order, so that two batches cannot wait for each other.
     """
@@ -518,7 +518,7 @@ def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
 def write_new_keys(
     events: Sequence[ReplicationEvent], places: BucketResolver, inline: Mapping[str, bytes]
 ) -> frozenset[Dot]:
-    """Write the objects whose keys hold nothing here, in the caller's transaction.
+    """Insert the objects whose keys have no versions here, in the caller's transaction.
 
     `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
     Return the dots of what was written: the other events have to be merged one by one.
@@ -543,7 +543,7 @@ def write_new_keys(
 
 
 def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
-    """Return what was applied of these writers; their rows stay locked until the commit."""
+    """Return the applied ranges of these writers; their rows stay locked until the commit."""
     if not actors:
         return {}
     statement = _LOAD.format(marks=", ".join(["%s"] * len(actors)))

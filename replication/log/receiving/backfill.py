@@ -1,4 +1,4 @@
-"""Copies what the region has to a node that joins.
+"""Copies the region's state to a joining node.
 
 Buckets, registers and index entries are copied from a member with their original dots, clocks and
 contexts, and merged into this node's own. So it does not matter that lanes deliver some of them at
@@ -167,7 +167,7 @@ def _copy_entries(node: NodeInfo) -> int:
 
 
 def fetch_registers(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
-    """Ask nodes of this region at once, by `host:port`, for the registers of a scope by name.
+    """Fetch a scope's registers, by name, from nodes of this region (`host:port`) in parallel.
 
     The value of a deleted register is None. The result is empty if no node answers.
     """
@@ -222,7 +222,7 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
 
 
 def adopt_frontiers(frontiers: Mapping[str, int]) -> None:
-    """Count as applied what another node had applied before its entries were copied."""
+    """Adopt the frontiers that another node had before its entries were copied."""
     commit.run(lambda: _adopt_frontiers(frontiers))
 
 

@@ -73,7 +73,7 @@ def has_member_only_fields(event: ReplicationEvent) -> bool:
 
 
 def candidates(events: Sequence[ReplicationEvent], places: BucketResolver) -> frozenset[Dot]:
-    """Return the dots of the events that `apply` must look at; a few queries for a whole batch."""
+    """Return the dots of the events that `apply` must check; a few queries for a whole batch."""
     of_keys = [event for event in events if event.kind in entries.KEY_KINDS]
     stored = _stored_locations(filter(None, map(_version_of, of_keys)))
     repeated = Counter((event.actor, event.seq) for event in of_keys)
@@ -270,7 +270,7 @@ def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
 
 
 def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
-    """Refuse a version, because older members would take its stand-in for a write of its own."""
+    """Refuse a version, because older members would mistake its stand-in for a new write."""
     if not entries.is_copy(event) or is_away(entries.placing_of(event)):
         # A lane goes on. The copy job of the rule reports the version as missing.
         return StandInResult("superseded")

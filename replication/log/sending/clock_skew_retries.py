@@ -1,4 +1,4 @@
-"""Sends changes again that were parked because of a clock that is ahead, once their time has come.
+"""Retries changes that were parked for clock skew, once their timestamp is acceptable.
 
 Until then they stay parked, so that pages, metrics and alerts show them.
 """
@@ -20,7 +20,7 @@ _first_parked = prepared(_parked.values_list("pk")[:1])
 
 
 def release_due() -> bool:
-    """Give the changes that are due back to their lanes; return whether any was parked."""
+    """Requeue the parked changes that are due; return whether any was parked."""
     if not _first_parked():
         return False
     now = clock.utcnow()

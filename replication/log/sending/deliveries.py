@@ -74,7 +74,7 @@ def connect(link: LinkKey, route: Route) -> Sender | None:
 
 
 def record_success(link: LinkKey, took_seconds: float = 0.0) -> None:
-    """Note that a destination took a batch, and how long that took."""
+    """Record that a destination accepted a batch, and how long that took."""
     if link in _windows:
         with _lock:
             _windows[link] = batch_size_and_backoff.after_batch(
@@ -91,7 +91,7 @@ def record_success(link: LinkKey, took_seconds: float = 0.0) -> None:
 
 
 def record_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
-    """Note that a request failed; return how many seconds a busy destination asks to wait."""
+    """Record a failed request; return the Retry-After seconds of a busy destination."""
     outcome = link_breakers.outcome_of(error)
     link_breakers.record_outcome(link, outcome, error.message)
     if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
@@ -180,7 +180,7 @@ def _save_failures(
 
 
 def _parked_until(answer: str, now: datetime) -> datetime | None:
-    """Return when `early_changes` sends a parked event again; None if it waits for a person."""
+    """Return when `clock_skew_retries` resends a parked event; None if an operator must act."""
     cause, message = failure_causes.parse_refusal(answer)
     if cause is not failure_causes.Cause.CLOCK_SKEW:
         return None

@@ -183,7 +183,7 @@ def _save_progress_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
 
 @dataclass(slots=True)
 class Batch:
-    """What is sent over a lane at once.
+    """The events of one request over a lane.
 
     Attributes:
         retries: The retries among `parcels`, with their rows.
@@ -220,10 +220,10 @@ class BatchPipeline:
         )
 
     def send_all(self, deadline: float) -> bool:
-        """Send what the lane has; return whether it can go on as soon as the log grows.
+        """Send the lane's pending events; return whether it can continue when the log grows.
 
         Raises:
-            PeerError: The destination did not take a batch; the fate of its events is unknown.
+            PeerError: The destination did not accept a batch; its events may have been applied.
             Halted: The transfer must end.
         """
         try:
@@ -326,13 +326,13 @@ class BatchPipeline:
         self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
 
     def _flush_pending_outcome(self) -> None:
-        """Record the outcome of the batch that was answered last."""
+        """Record the outcome of the batch whose response arrived last."""
         record, self._pending_record = self._pending_record, None
         if record is not None:
             record()
 
     def _work_while_waiting(self, batch: Batch) -> None:
-        """Use the time until the answer arrives; may be called more than once for a batch."""
+        """Work ahead until the response arrives; may be called more than once for a batch."""
         self._flush_pending_outcome()
         if not batch.is_last and self._next is None:
             self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
@@ -389,7 +389,7 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, linger: bool 
 
 
 def _drain_leased(leased: LeasedLane, deadline: float, *, linger: bool) -> bool:
-    """Return whether the lane can go on at once."""
+    """Return whether the lane can continue at once."""
     try:
         pipeline = _connect(leased)
         while pipeline is not None and pipeline.send_all(deadline):
@@ -425,7 +425,7 @@ def _connect(leased: LeasedLane) -> BatchPipeline | None:
 def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
     """Skip what a member already has from direct pushes or from a drain that was cut off.
 
-    Its first answer to this process also tells which versions of the protocol it speaks.
+    Its first response to this process also reports which versions of the protocol it speaks.
     """
     if not isinstance(sender, PeerSender):
         return
@@ -442,7 +442,7 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
 
 
 def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
-    """Back off until the link may be tried again, or as long as a busy peer asks for."""
+    """Back off until the link may be retried, or for a busy peer's Retry-After."""
     link = link_breakers.lane_key(lane)
     asked_seconds = deliveries.record_failure(link, error)
     if asked_seconds is not None:

@@ -68,7 +68,7 @@ class StreamEncoding:
     secret: str = ""
 
     def encode(self, chunks: Iterable[bytes], about: str) -> Iterator[bytes]:
-        """Yield the coded stream; its receiver must expect the same `about`."""
+        """Yield the encoded stream; its receiver must expect the same `about`."""
         return frames.encode(
             chunks,
             about=about,
@@ -118,7 +118,7 @@ class SentBytes:
 
 @dataclass(frozen=True, slots=True)
 class PackedBatch:
-    """A coded batch; `plain_bytes` is its size before that. Large bodies are sent before it."""
+    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first."""
 
     data: bytes
     content_type: str
@@ -142,7 +142,7 @@ class PeerSender:
         self._records: dict[str, Mapping[str, object]] = {}
 
     def ping(self) -> None:
-        """Check that the node answers and speaks a version of the protocol that this one does."""
+        """Check that the node responds and shares a protocol version with this one."""
         call(self.client, PING, None)
         negotiated_version(self.client)
 
@@ -179,7 +179,7 @@ def send_bodies_and_batch(
     """Send the large bodies that the peer wants, then the batch; return bytes sent and results.
 
     Raises:
-        PeerError: The peer did not take the batch; the fate of its events is unknown.
+        PeerError: The peer did not accept the batch; its events may have been applied.
     """
     sent = SentBytes(len(batch.data), batch.plain_bytes)
     if batch.large_bodies:
@@ -228,7 +228,7 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
 def negotiated_version(client: cluster_transport.PeerClient) -> int:
     """Return the newest protocol version that this node and a peer have in common.
 
-    The peer names its versions in each answer; before the first one, the oldest version is used.
+    The peer names its versions in each response; before the first one, the oldest version is used.
 
     Raises:
         DestinationRefused: There is no common version; the message says what to upgrade.
@@ -299,7 +299,7 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
     """Send events in one request.
 
     Raises:
-        PeerError: The peer did not take the batch; the fate of its events is unknown.
+        PeerError: The peer did not accept the batch; its events may have been applied.
     """
     endpoint = CODED_EVENTS if batch.content_type == CONTENT_TYPE else EVENTS
     results, headers = call_with_headers(
@@ -309,7 +309,7 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
-    """Return what a receiver needs in order to create the buckets that it does not know."""
+    """Return the records from which a receiver creates the buckets that it does not know."""
     buckets = [
         selectors.find_generation(incarnation) for incarnation in incarnations if incarnation
     ]

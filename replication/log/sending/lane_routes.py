@@ -1,4 +1,4 @@
-"""Where each lane leads now."""
+"""Resolves the current route to each lane's destination."""
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport

@@ -66,7 +66,7 @@ _RESET: dict[str, Any] = {
 
 
 def ensure_lanes() -> None:
-    """Create the lanes that membership and rules ask for, and delete those of nodes that have left.
+    """Create the lanes that membership and rules need, and delete those of departed nodes.
 
     A lane to a member begins at the oldest event of the log, so the member also gets what was
     written before it was known. A member whose writer id has changed has a new disk, and its lane
@@ -135,7 +135,7 @@ def _is_within(moment: object, start: datetime, end: datetime) -> bool:
 
 
 def is_anything_waiting() -> bool:
-    """Return whether any event waits for a destination, or is on its way there."""
+    """Return whether any event is pending or in flight to a destination."""
     row = database.fetch_one(_WAITING, ())
     return row is not None and bool(row[0])
 
@@ -269,7 +269,7 @@ def unfinished_member_lanes() -> dict[Lane, int]:
 
 
 def wake_lanes(name: str, *, kind: str = DestinationKind.MEMBER) -> None:
-    """Try the lanes to a member or region at once, because it has come back or was upgraded."""
+    """Retry the lanes to a member or region now, because it has recovered or was upgraded."""
     waiting = Delivery.objects.filter(state=DeliveryState.RETRY, cause=Cause.NEEDS_UPGRADE)
     waiting.filter(lane__destination_kind=kind, lane__destination=name).update(
         next_attempt_at=clock.utcnow()

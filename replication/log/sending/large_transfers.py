@@ -101,7 +101,7 @@ def _is_out_of_bandwidth(rule: Rule) -> bool:
 
 
 def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -> None:
-    """Leave events to their streams, and ask the worker to send those."""
+    """Defer events to their streams, and queue a task for each stream."""
     now = clock.utcnow()
     rows = [
         Delivery(
@@ -125,7 +125,7 @@ def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -
 
 
 def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
-    """Ask the worker to send streams; if the message is lost, the sweep asks again."""
+    """Queue a task for each stream; if the message is lost, the sweep queues it again."""
     for lane_id, stream in waiting:
         try:
             current_app.send_task(

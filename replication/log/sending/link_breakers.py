@@ -45,7 +45,7 @@ Change = Callable[[Breaker], Breaker]
 
 @dataclass(frozen=True, slots=True)
 class LinkKey:
-    """Names a breaker: a destination and the kind of traffic."""
+    """Identifies a breaker: a destination and the kind of traffic."""
 
     kind: str
     destination: str
@@ -135,7 +135,7 @@ class _Breakers:
         self._steady_until: dict[LinkKey, float] = {}
 
     def is_steady(self, key: LinkKey) -> bool:
-        """Return whether one more success changes nothing: the last one has just been noted."""
+        """Return whether another success changes nothing, because one was just recorded."""
         return clock.monotonic() < self._steady_until.get(key, 0.0)
 
     def get(self, key: LinkKey) -> Breaker:
@@ -206,7 +206,7 @@ def next_try_at(key: LinkKey) -> datetime:
 
 
 def record_outcome(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
-    """Note the result of a request; return whether the destination has come back.
+    """Record the result of a request; return whether the destination has recovered.
 
     `outcome` is None if no request was sent.
     """
@@ -238,7 +238,7 @@ def record_outcome(key: LinkKey, outcome: Outcome | None, reason: str = "") -> b
 
 
 def outcome_of(error: Exception) -> Outcome | None:
-    """Return what an error says about the destination; None if it says nothing."""
+    """Classify an error as a link outcome; None if no request was sent."""
     if isinstance(error, RequestNotSent):
         return None
     if isinstance(error, DestinationRefused):
@@ -380,7 +380,7 @@ def _probe(key: LinkKey) -> None:
 
 
 def _ping(node_id: str) -> tuple[Outcome | None, str]:
-    """Ask a member for an answer; return the outcome and the error message."""
+    """Ping a member; return the outcome and the error message."""
     node = cluster_selectors.member(node_id)
     if node is None:
         return Outcome.UNTRUSTED, f"{node_id} is no longer a member."

@@ -1,4 +1,4 @@
-"""What operators do with lanes, links, and events that failed."""
+"""Operator actions on lanes, links and failed events."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -67,7 +67,7 @@ def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
     with transaction.atomic():
         parked = Delivery.objects.filter(pk__in=ids, state=DeliveryState.PARKED)
         for delivery in parked.select_related("lane", "event"):
-            # The member waits for every change of this node, so it must be told about the gap.
+            # The member waits for every change of this node, so it must learn of the gap.
             if delivery.lane.destination_kind == DestinationKind.MEMBER:
                 member_progress.record_skipped_events(
                     delivery.event.actor, [delivery.event.seq], delivery.lane.destination
@@ -114,7 +114,7 @@ def skip_all(parked: QuerySet[Delivery], *, reason: str) -> int:
 
 
 def drop_all(parked: QuerySet[Delivery]) -> None:
-    """Delete the rows of events parked for a region, which a copy job makes up for."""
+    """Delete the rows of events parked for a region; a copy job sends their objects instead."""
     for batch in _batches(parked):
         Delivery.objects.filter(pk__in=[delivery.pk for delivery in batch]).delete()
 
@@ -122,7 +122,7 @@ def drop_all(parked: QuerySet[Delivery]) -> None:
 def retry_failures(
     *, cause: str, kind: str, destination: str, state: str = "", bucket: str = ""
 ) -> int:
-    """Send again what failed for one reason; return the number of events.
+    """Retry the events that failed for one cause; return their number.
 
     The arguments are those of `failures.deliveries`; the state `waiting` retries the whole link.
     """

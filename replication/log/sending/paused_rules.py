@@ -1,4 +1,4 @@
-"""Rules that are paused while the other rules of their region go on.
+"""Pauses single rules while the other rules to their region keep running.
 
 The lanes pass the events of a paused rule, so nothing else waits behind them. Each lane's position
 is saved, and the log is kept from there. When the rule is resumed, its lanes go back to that
@@ -62,7 +62,7 @@ def retention_floors() -> dict[int, int]:
 
 
 def enforce_limits() -> None:
-    """Give up the positions of rules for which more waits than the log may keep."""
+    """Drop the saved positions of rules whose backlog exceeds the log's limits."""
     limits = BacklogLimits(
         events=settings.RS3GW_REGION_OUTBOX_MAX_EVENTS,
         size_bytes=settings.RS3GW_REGION_OUTBOX_MAX_BYTES,

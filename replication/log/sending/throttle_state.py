@@ -1,4 +1,4 @@
-"""Where the processes of a node share the state of the bandwidth limits."""
+"""Stores for the bandwidth limit state that the processes of a node share."""
 
 import contextlib
 import json

@@ -131,7 +131,7 @@ def _active_limits(limits: dict[str, Limit]) -> tuple[ActiveLimit, ...]:
 
 
 class Meter:
-    """Counts bytes against limits, and says how long to wait for them."""
+    """Counts bytes against limits, and computes the delay before they may be sent."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -159,7 +159,7 @@ class Meter:
     def wait_seconds(
         self, bounds: Sequence[ActiveLimit], traffic: Traffic, tickets: Tickets
     ) -> float:
-        """Return how long to wait before asking again; 0.0 if the counted bytes may be sent."""
+        """Return the delay before checking again; 0.0 if the counted bytes may be sent."""
         if not bounds or not tickets:
             return 0.0
         with self._lock:
@@ -199,7 +199,7 @@ meter = process_state.resettable(Meter())
 
 
 class TransferInterrupted(Exception):
-    """A transfer stops between two pieces, and goes on later."""
+    """A transfer was interrupted between two chunks, and resumes later."""
 
 
 class Flow:
@@ -211,7 +211,7 @@ class Flow:
         is_small: Count it as small changes instead of with the priority of the rule.
 
     Attributes:
-        idle_callback: Called while the thread waits for an answer, maybe more than once.
+        idle_callback: Called while the thread awaits a response, maybe more than once.
     """
 
     def __init__(
@@ -305,7 +305,7 @@ _current: ContextVar[Flow | None] = ContextVar("flow", default=None)
 
 @contextmanager
 def use_flow(flow: Flow) -> Iterator[Flow]:
-    """Let this thread send for a flow."""
+    """Make a flow the current one of this thread."""
     token = _current.set(flow)
     try:
         yield flow
@@ -319,7 +319,7 @@ def is_resumable() -> bool:
 
 
 def idle_callback() -> Callable[[], None] | None:
-    """Return the work for this thread while it waits for an answer, None if there is none."""
+    """Return the callback to run while this thread waits for a response, or None."""
     flow = _current.get()
     return None if flow is None else flow.idle_callback
 

@@ -1,7 +1,7 @@
 """Wakes the workers when the log grows.
 
-After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
-its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
+After a commit, the notifier queues a task for each lane with new events. It sends from a separate
+thread, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
 lane with waiting events.
 
 Workers that already wait at a lane hold a named pipe open for reading. When a writer opens and
@@ -37,7 +37,7 @@ POLL_SECONDS = 0.1
 
 
 class WorkerNotifier:
-    """Collects calls and sends at most one message per `PAUSE_SECONDS`."""
+    """Coalesces notifications into at most one message per `PAUSE_SECONDS`."""
 
     def __init__(self) -> None:
         self._shards: set[int] = set()
@@ -102,7 +102,7 @@ notifier = WorkerNotifier()
 
 @cache
 def notify_callback(shard: int) -> Callable[[], None]:
-    """Return the same function for all writes to a shard, so that a commit rings once."""
+    """Return the same callback for all writes to a shard, so that a commit notifies once."""
     return lambda: notifier.notify(shard)
 
 

@@ -1,4 +1,4 @@
-"""What an operator should look at: events that are not delivered, failing links, open conflicts.
+"""Problems for operators: undelivered events, failing links and open conflicts.
 
 An event that failed has a row with its cause. If a whole link fails, its events wait in the log,
 and the link has the cause.
@@ -53,7 +53,7 @@ class Failure:
     Attributes:
         cause: One of `replication.core.failure_causes`.
         kind: `member` or `region`.
-        state: `parked` if they wait for a person, `retry` if they are sent again, `waiting` if the
+        state: `parked` if they need an operator, `retry` if they are sent again, `waiting` if the
             whole link fails and they wait in the log.
         since: When the first of them failed or was written.
         next_attempt_at: When one is sent next; None if none will be.
@@ -90,7 +90,7 @@ class Failure:
 
 
 def failures() -> list[Failure]:
-    """Return all failures, those that need a person first; a constant number of queries."""
+    """Return all failures, those that need an operator first; a constant number of queries."""
     # Events that were left to a stream count with their link.
     retried = Delivery.objects.filter(state=DeliveryState.RETRY).exclude(cause="")
     groups = _count_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
@@ -101,7 +101,7 @@ def failures() -> list[Failure]:
 
 
 def parked() -> list[Failure]:
-    """Return what waits for a person, by destination and cause, the largest group first."""
+    """Return the parked events by destination and cause, the largest group first."""
     groups = _group_by_destination(
         _count_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
     )

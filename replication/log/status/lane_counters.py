@@ -1,4 +1,4 @@
-"""Counts what this process sends over each lane, until it is saved in the lane's row."""
+"""Per-lane counters of this process, buffered until they are saved in the lane's row."""
 
 import threading
 from collections import defaultdict
@@ -60,7 +60,7 @@ def count_saved_bytes(lane_id: int, size_bytes: int) -> None:
 
 
 def take_row_updates(lane: Lane) -> dict[str, Any]:
-    """Return the changes to a lane's row; they count as saved."""
+    """Return the updates for a lane's row, and reset the counters."""
     now = clock.monotonic()
     with _lock:
         count = _counts.get(lane.pk)

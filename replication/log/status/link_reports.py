@@ -1,4 +1,4 @@
-"""Reports of links: members send theirs by gossip, other regions are asked.
+"""Link reports: members send theirs by gossip, other regions are polled.
 
 A node knows only its own lanes. With the reports, every node can tell whether all changes of the
 region have arrived. They are rows, because the process that receives them is not always the one

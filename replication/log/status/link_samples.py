@@ -113,7 +113,7 @@ def _link_stats(
 
 
 def _reported_by_members() -> list[LinkStats]:
-    """Return what the other nodes of this region report of their links."""
+    """Return the link statistics that the other nodes of this region have reported."""
     return [
         LinkStats(
             oldest_seconds=link.lag_seconds,
@@ -179,10 +179,10 @@ def _roll_up(before: datetime) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class History:
-    """Figures for equal steps of time; None where there is no sample.
+    """Statistics for equal steps of time; None where there is no sample.
 
     Attributes:
-        conflicts: Number of conflicts that waited for a person.
+        conflicts: Number of conflicts that needed an operator.
         links: Each link, by kind and destination.
     """
 

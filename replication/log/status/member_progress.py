@@ -1,4 +1,4 @@
-"""The progress of all members, and what follows from it.
+"""The replication progress of all members, and their evictions.
 
 Members send their progress by gossip. It is saved in a row for each of their disks, because a new
 disk begins again. `region_progress` combines it with this node's own; `core.applied_by_all`
@@ -223,7 +223,7 @@ def is_active_member() -> bool:
 
 
 def record_skipped_events(actor: int, numbers: Sequence[int], destination: str = "") -> None:
-    """Tell a member, or all of them, that these events of this node will never be sent."""
+    """Record, for one member or all, that these events of this node will never be sent."""
     SkippedEvent.objects.bulk_create(
         SkippedEvent(
             destination=destination, actor=actor, low=low, high=high, created_at=clock.utcnow()

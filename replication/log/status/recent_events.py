@@ -15,7 +15,7 @@ SCAN_ROWS_MAX = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogFilter:
-    """A filter for changes; "" stands for all.
+    """A filter for changes; "" matches all.
 
     Attributes:
         key: A whole key, or the id of a request that made changes.

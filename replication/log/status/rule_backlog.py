@@ -1,4 +1,4 @@
-"""What rules still have to send to other regions: the numbers of links, rules, targets and alerts.
+"""The backlog of each rule, for the statistics of links, rules, targets and alerts.
 
 A lane passes every event of the log, but only those that a rule selects are waiting. The oldest
 events are judged like the lane judges them; later ones by bucket and key prefix, in the database.
@@ -38,7 +38,7 @@ class RuleBacklog:
 
 
 class BacklogCounter:
-    """Counts by the rules as they are now, of one bucket or of all."""
+    """Counts the backlog under the current rules, of one bucket or of all."""
 
     def __init__(self, bucket: str = "") -> None:
         rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
@@ -111,7 +111,7 @@ def _may_select(rule: Rule) -> Q:
 
 
 def backlog_by_rule(bucket: str = "") -> dict[str, RuleBacklog]:
-    """Return what each rule has to send from this node, apart from changes that failed before."""
+    """Return each rule's backlog on this node, without changes that have already failed."""
     paused_at: dict[int, dict[str, int]] = defaultdict(dict)
     for lane_id, name, position in RulePause.objects.values_list("lane", "rule__name", "position"):
         paused_at[lane_id][name] = position

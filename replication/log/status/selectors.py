@@ -1,4 +1,4 @@
-"""Figures of replication: what was delivered, what waits, and how old it is.
+"""Replication statistics: delivered events, backlog and lag.
 
 The log has no gaps above a lane's cursor, so two positions tell how much waits. Only the bytes have
 to be summed up, each event once, however many lanes wait for it.
@@ -81,7 +81,7 @@ class LagSummary:
 
 @dataclass(frozen=True, slots=True)
 class _UnreadEvents:
-    """Events behind a lane's cursor: how many, and the date of the oldest."""
+    """Events after a lane's cursor: their number, and the date of the oldest."""
 
     shard: int
     cursor: int
@@ -90,7 +90,7 @@ class _UnreadEvents:
 
 
 def _unread_by_lane() -> dict[int, _UnreadEvents]:
-    """Return the events behind the cursor of each lane, by its id."""
+    """Return the events after the cursor of each lane, by lane id."""
     shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
     behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
     lanes = Lane.objects.annotate(
@@ -113,7 +113,7 @@ def _events_to_read(lanes: Iterable[_UnreadEvents]) -> int:
 
 
 def _unread_bytes() -> dict[tuple[int, int], int]:
-    """Return the size of all bodies behind each cursor, by shard and cursor."""
+    """Return the size of all bodies after each cursor, by shard and cursor."""
     sizes: dict[tuple[int, int], int] = {}
     for shard, pieces in groupby(database.fetch_all(_PIECES, ()), key=lambda piece: piece[0]):
         total_bytes = 0
@@ -135,16 +135,16 @@ def importing_buckets(region: str = "") -> frozenset[str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LaneStatus:
-    """A lane and what waits for it.
+    """A lane and its backlog.
 
     Attributes:
-        pending: Number of events behind the cursor, and of those left to streams.
+        pending: Number of events after the cursor, and of those left to streams.
         lag_seconds: Age of the oldest event that waits or is retried; 0 if there is none.
-        parked: Number of events that wait for a person.
+        parked: Number of events that need an operator.
         retrying: Number of events that failed and are sent again later.
         waiting_seconds: Age of the oldest pending event; 0 if there is none.
-        left_out: Number of events behind the cursor that no rule sends; they are not pending.
-        waiting_since: Date of the oldest other event behind the cursor.
+        left_out: Number of events after the cursor that no rule sends; they are not pending.
+        waiting_since: Date of the oldest other event after the cursor.
     """
 
     lane: Lane
@@ -223,7 +223,7 @@ def rule_ids(bucket_name: str) -> dict[str, int]:
 def lanes_overview(
     *, events_read_max: int | None = None, counts_all: bool = False
 ) -> list[LaneStatus]:
-    """Return every lane with what waits for it.
+    """Return every lane with its backlog.
 
     Args:
         events_read_max: If more events wait, return the bytes measured within the last minute

@@ -1,1 +1,1 @@
-"""Writes that begin on this node, and the waiting and reading that their consistency needs."""
+"""Local writes, and the acknowledgements and quorum reads that their consistency needs."""

@@ -24,7 +24,7 @@ LIFT_SECONDS_DEFAULT = 3600
 
 
 class NodeBandwidth:
-    """What this node's lanes send, in all processes: the specification's tracker."""
+    """The bandwidth of this node's lanes in all processes: the specification's tracker."""
 
     def current_rate(self) -> float:
         return selectors.replication_stats().bandwidth_bytes_per_second

@@ -1,4 +1,4 @@
-"""The consistency that each bucket asks for, and the write mode that follows from it now."""
+"""The consistency settings of each bucket, and its effective write mode."""
 
 import logging
 from functools import lru_cache
@@ -53,7 +53,7 @@ def _cached_consistency(pk: int, _incarnation: UUID, _revision: int) -> Consiste
 
 
 def write_mode(bucket: Bucket) -> ReplicationMode:
-    """Return who must confirm a write to a bucket now."""
+    """Return the effective write mode of a bucket."""
     wanted, default = consistency_of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
     if wanted.degrade_after_seconds:
         return effective_write_mode(wanted, default, downtimes_seconds())
@@ -72,12 +72,12 @@ def preflight(bucket: Bucket) -> None:
 
 
 def requires_acks(bucket: Bucket) -> bool:
-    """Return whether other members confirm writes to a bucket before the writer is answered."""
+    """Return whether other members acknowledge writes to a bucket before the response."""
     return write_mode(bucket) != ReplicationMode.ASYNCHRONOUS
 
 
 def downtimes_seconds() -> list[float]:
-    """Return for how long each unreachable member has been silent."""
+    """Return the seconds since each unreachable member was last seen."""
     now = clock.utcnow()
     return [
         (now - node.last_seen).total_seconds()
@@ -87,7 +87,7 @@ def downtimes_seconds() -> list[float]:
 
 
 def degraded_buckets() -> list[str]:
-    """Return the buckets that take writes although members that must confirm them are down."""
+    """Return the buckets that accept writes although members that must confirm them are down."""
     silences = downtimes_seconds()
     if not silences:
         return []

@@ -52,7 +52,7 @@ PAGE_ROWS = 200
 
 @dataclass(frozen=True, slots=True)
 class MergedUpload:
-    """An upload as all members know it.
+    """An upload, merged from the descriptions of all members.
 
     Attributes:
         parts: The valid part of each number.
@@ -68,7 +68,7 @@ class MergedUpload:
 
 
 def describe(upload_id: str) -> UploadDescription | None:
-    """Return what this node knows of an upload, None if it knows nothing."""
+    """Return this node's description of an upload, None if it is unknown here."""
     ended = uploads.find_ended(upload_id)
     if ended is not None:
         state: UploadOutcomeReport = {
@@ -214,7 +214,7 @@ def _save_row(record: Json) -> MultipartUpload:
 
 
 def gather_parts(upload_id: str) -> MergedUpload:
-    """Return an upload as all members that answer know it."""
+    """Return an upload, merged from all members that respond."""
     answers = _fetch_descriptions(_other_members(), upload_id)
     descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
     parts: dict[int, PartInfo] = {}
@@ -313,14 +313,14 @@ def _announce_ended(upload_id: str) -> None:
 
 
 def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
-    """Note that an upload has ended on another node."""
+    """Record that an upload has ended on another node."""
     # If it ended differently here at the same time, each node keeps its own outcome.
     with contextlib.suppress(NoSuchUpload):
         commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
 
 
 def delete_stale_uploads() -> None:
-    """Delete old uploads that have ended elsewhere without this node being told."""
+    """Delete old uploads that have ended elsewhere without this node being notified."""
     now = clock.utcnow()
     uploads.forget_ended(before=now - ENDED_RETENTION)
     by_id = {node.node_id: node for node in _other_members()}
@@ -451,7 +451,7 @@ def _is_same_completion(
 
 
 def _replicate_object(ended: EndedUpload) -> None:
-    """Send the object of an upload to the nodes that its write mode asks for.
+    """Replicate the object of an upload to the nodes that its write mode requires.
 
     Raises:
         WriteRefused, WriteIndeterminate: Too few members can be reached, or confirmed in time.
@@ -488,7 +488,7 @@ def abort_upload(*, upload: MultipartUpload) -> None:
 
 
 def replicate_completed_uploads() -> None:
-    """Send completed objects to enough nodes, and tell members that were down what has ended."""
+    """Replicate completed objects to enough nodes, and notify members that missed the end."""
     after = 0
     while pending := uploads.unsettled(after=after, limit=PAGE_ROWS):
         after = pending[-1].pk

@@ -63,7 +63,7 @@ def put_object(
     checksums: Mapping[str, str] | None = None,
     condition: Condition | None = None,
 ) -> Entry:
-    """Store an object and carry it to the other nodes as the write mode asks.
+    """Store an object and replicate it as the write mode requires.
 
     Args:
         key: 1 to 1024 bytes of UTF-8.
@@ -128,7 +128,7 @@ def _with_content_of(source: Entry, entry: Entry) -> Entry:
 
 
 def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: Check) -> Entry:
-    """End a conflict: write the chosen value of a key again, over all others.
+    """Resolve a conflict: rewrite the chosen value of a key, superseding all others.
 
     Args:
         source: The chosen value; a delete deletes the key.
@@ -152,7 +152,7 @@ def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: 
 def commit_upload(
     *, bucket: Bucket, entry: Entry, condition: Condition | None, end: Callable[[Entry], None]
 ) -> Entry:
-    """Store the object of a completed upload, and carry it to the other nodes.
+    """Store the object of a completed upload, and replicate it.
 
     Args:
         entry: The object's entry; the bodies of all its parts are here.
@@ -331,7 +331,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
 
 
 def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list[DeleteRequest]:
-    """Return the deletes that a lone node need not store, because it does not have their keys."""
+    """Return the deletes that a single node need not store, because their keys do not exist."""
     if bucket.versioning:
         return []
     unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
@@ -397,7 +397,7 @@ def _write_and_replicate(
     also: Callable[[Entry], None] | None = None,
     is_exclusive: bool = False,
 ) -> Entry:
-    """Store an entry with its event, and carry it to the other nodes as the write mode asks.
+    """Store an entry with its event, and replicate it as the write mode requires.
 
     Args:
         inline: The small body, if the caller has it in memory.
@@ -442,7 +442,7 @@ class _UnconfirmedWrite:
     entry: Entry
 
     def restamp(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
-        """Store it once more, with a later time than what another node shows instead of it."""
+        """Store the write again, with a later timestamp than another node's newer value."""
 
         def change() -> tuple[Entry, ReplicationEvent | None]:
             rows.observe_clock(self.shard, newer.hlc)

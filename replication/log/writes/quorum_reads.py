@@ -76,7 +76,7 @@ def digest_of(batch: Batch) -> str:
 
 
 def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
-    """Answer what this node has of a key; b"" if the asking node has the same."""
+    """Encode this node's versions of a key; b"" if the requesting node has the same."""
     batch = _EMPTY_BATCH if bucket is None else versions_batch(bucket, key)
     return b"" if digest_of(batch) == known_digest else encode_batch(batch)
 
@@ -90,13 +90,13 @@ DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_key_response)
 
 
 def key_request(bucket: Bucket, key: str) -> KeyRequest:
-    """Return the request that asks others for a key, unless they have the same as this node."""
+    """Return the request for a key's versions, with the digest of the local ones."""
     digest = digest_of(versions_batch(bucket, key))
     return {"bucket": bucket.name, "key": key, "digest": digest}
 
 
 def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None) -> None:
-    """Bring this node up to date with what a majority of the members has of a key.
+    """Merge the versions of a key from a majority of the members into this node.
 
     Args:
         is_enough: Returns whether enough others have answered; None for a majority that includes
@@ -132,7 +132,7 @@ def _is_majority(answers: Collection[str]) -> bool:
 
 
 def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> None:
-    """Send the asked members what they lack, before anybody reads it here."""
+    """Send the queried members the versions that they lack, before the read returns."""
     batch = versions_batch(bucket, key)
     digest, data = digest_of(batch), encode_batch(batch)
     lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
@@ -184,7 +184,7 @@ def _acquire_claim(scope: str, key: str, token: str) -> None:
 
 
 def _request_claim(scope: str, key: str, token: str) -> dict[str, bool]:
-    """Ask all members for a claim; return which granted it, this node included."""
+    """Request a claim from all members; return which granted it, this node included."""
     is_granted = claims.grant(scope, key, token, clock.monotonic())
     own = {identity.load().node_id: is_granted}
     electorate = cluster_selectors.electorate()
@@ -218,7 +218,7 @@ def wait_for_token(token: Mapping[int, int]) -> bool:
 
 
 def refresh_from_all_members(bucket: Bucket, key: str) -> None:
-    """Ask every reachable member about a key that this node may not have yet."""
+    """Query every reachable member for a key that this node may not have yet."""
     reachable = [node for node in cluster_selectors.routable() if not node.is_self]
     with contextlib.suppress(ReadRefused, transport.PeerError):
         refresh_key(bucket, key, is_enough=lambda answers: len(answers) >= len(reachable))

@@ -81,7 +81,7 @@ class PendingWrite:
             self._changed.notify_all()
 
     def require_majorities(self, member_sets: Iterable[frozenset[str]]) -> None:
-        """Also ask for a majority of each of these sets, which a peer has reported.
+        """Also require a majority of each of these sets, which a peer has reported.
 
         The peer may know of a change of the membership that this node does not know yet.
         """
@@ -99,7 +99,7 @@ class PendingWrite:
                 self.trackers.append(tracker)
 
     def revoke_ack(self, joining: Iterable[str]) -> None:
-        """Cancel the confirmations of members with a new disk: the write was on the old one."""
+        """Revoke the confirmations of members with a new disk: the write was on the old one."""
         with self._changed:
             self._with_new_disk.update(joining)
             for node_id in joining:
@@ -109,7 +109,7 @@ class PendingWrite:
             self._changed.notify_all()
 
     def record_newer(self, node_id: str, newer: Newer) -> None:
-        """Note that a member has the write but shows something newer."""
+        """Record that a member has the write but serves a newer value."""
         if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
             self.confirm(node_id)
             return
@@ -121,7 +121,7 @@ class PendingWrite:
             self._changed.notify_all()
 
     def accept_newer(self) -> None:
-        """Count members that show something newer as confirmations from now on."""
+        """Count members that serve a newer value as confirmations from now on."""
         with self._changed:
             self.can_be_overtaken, self.newer = False, None
         for node_id in self._showing_newer:

@@ -1,4 +1,4 @@
-"""Carries committed changes to the other nodes, and waits as long as the write mode asks."""
+"""Replicates committed changes, and waits for the acknowledgements of the write mode."""
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
@@ -33,7 +33,7 @@ Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
 
 @dataclass(frozen=True, slots=True)
 class EngineStats:
-    """The figures of `ReplicationEngine.get_stats`.
+    """The result of `ReplicationEngine.get_stats`.
 
     Attributes:
         events_replicated: Events that other nodes have confirmed since this node was created.
@@ -111,10 +111,10 @@ def replicate_and_wait(
     restamp: Restamp | None = None,
     pushed: PendingWrite | None = None,
 ) -> None:
-    """Carry a committed event to the other nodes; return when its write mode is satisfied.
+    """Replicate a committed event; return when its write mode is satisfied.
 
     Args:
-        event: The event as it stands in this node's log.
+        event: The event as it is stored in this node's log.
         inline: Its small body, if the caller has it in memory.
         mode: The write mode; None for the cluster's default.
         restamp: Called if a member shows something newer. Writes the change again with a later time
@@ -227,13 +227,13 @@ class ReplicationEngine:
         self.config = config
 
     def replicate(self, event: ReplicationEvent) -> ReplicationEvent:
-        """Carry a stored change to the members, and wait as the write mode asks.
+        """Replicate a stored change to the members, and wait as the write mode requires.
 
         Args:
             event: Kind, bucket and key of the change and, for an object, its entity tag.
 
         Returns:
-            The event as it stands in the log.
+            The event as it is stored in the log.
 
         Raises:
             ControlError: The log has no such change.
