@@ -18,7 +18,7 @@ from cluster import certificates
 from cluster.certificates import TlsMode
 from cluster.core import certificate_names
 from rs3gw.common import clock, process_state
-from rs3gw.common.allowed_addresses import LOOPBACK, refusal_of
+from rs3gw.common.allowed_addresses import LOOPBACK, refusal_reason
 
 logger = logging.getLogger(__name__)
 IDLE_CONNECTIONS_MAX = 8
@@ -78,7 +78,7 @@ class RegionConnection(http.client.HTTPConnection):
         super().connect()
         # Loopback is allowed: regions may share a machine, and only nodes accept these requests.
         allowed = {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS}
-        reason = refusal_of(str(self.sock.getpeername()[0]), allowed)
+        reason = refusal_reason(str(self.sock.getpeername()[0]), allowed)
         if reason:
             self.close()
             raise OSError(

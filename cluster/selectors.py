@@ -123,7 +123,7 @@ class _Cache:
         self._last_read: tuple[object, Snapshot] | None = None
         self._lock = threading.Lock()
         # Changes when any web process has changed the table.
-        self._version = shared_state.numbers()
+        self._version = shared_state.shared_integers()
         self._read_version = 0
 
     def get(self) -> Snapshot:
@@ -149,7 +149,7 @@ class _Cache:
     def _read(self, now: float) -> Snapshot:
         """Read the table, unless nothing was committed since it was last read."""
         identity.refresh()
-        mark, is_apart = database.mark(), _is_apart()
+        mark, is_apart = database.commit_marker(), _is_apart()
         version = None if mark is None else (mark, identity.load(), is_apart)
         if version is not None and self._last_read is not None and self._last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
@@ -164,7 +164,7 @@ class _Cache:
 
     def clear(self) -> None:
         self._snapshot = self._last_read = None
-        shared_state.renew(self._version)
+        shared_state.bump_version(self._version)
 
 
 _cache = _Cache()

@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 
-from rs3gw.common.build_info import commit, release
+from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.environment import offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote
@@ -16,7 +16,7 @@ from rs3gw.server.devcluster import demo_node
 def main() -> None:
     """Run a command for another node, or a management command of this one."""
     is_demo_shell = demo_node.is_active()
-    demo_node.adopt(sys.argv[1:])
+    demo_node.use_node_settings(sys.argv[1:])
     if is_remote(sys.argv[1:], os.environ):
         from rs3gw.remote.commands import run
 
@@ -29,11 +29,11 @@ def main() -> None:
     if sys.argv[1:] in (["version"], ["--version"]):
         from rs3gw.version import VERSION
 
-        print(release(VERSION, commit()))  # noqa: T201
+        print(format_release(VERSION, commit()))  # noqa: T201
         return
     # A trial `backup restore` in the demo's shell must not reach this machine's real node.
     if not is_demo_shell:
-        systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
+        systemd_node.use_node_settings(sys.argv[1] if len(sys.argv) > 1 else "help")
     offline_commands.drop_settings(sys.argv[1:])
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.

@@ -139,12 +139,12 @@ def _route(
 
 
 @task_prerun.connect
-def _begin_ids(*, task: Any, **_: object) -> None:
+def _begin_request_ids(*, task: Any, **_: object) -> None:
     request_ids.begin(task=task.name)
 
 
 @task_postrun.connect
-def _end_ids(**_: object) -> None:
+def _end_request_ids(**_: object) -> None:
     request_ids.end()
     release_connections()
 

@@ -128,7 +128,9 @@ SOCIALACCOUNT_ADAPTER = "rs3gw.people.adapters.SignOnAdapter"
 SOCIALACCOUNT_OPENID_CONNECT_URL_PREFIX = ""
 
 
-def single_sign_on(*, issuer: str, client_id: str, secret: str, name: str) -> dict[str, Any]:
+def oidc_provider_settings(
+    *, issuer: str, client_id: str, secret: str, name: str
+) -> dict[str, Any]:
     """Return allauth's settings of an OpenID Connect provider; none without an issuer."""
     if not issuer:
         return {}
@@ -142,7 +144,7 @@ def single_sign_on(*, issuer: str, client_id: str, secret: str, name: str) -> di
     return {"openid_connect": {"APPS": [app]}}
 
 
-def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
+def logging_config(level: str, *, log_format: str, region: str) -> dict[str, Any]:
     """Return Django's LOGGING for a minimum level, formatted as `text` or `json`."""
     command = (sys.argv[1:2] or [""])[0]
     return {

@@ -16,7 +16,7 @@ from rs3gw.common.environment import env_file, generated_key, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
 from rs3gw.common.environment.cpu_cores import PROCESSES_MAX, default_web_processes
-from rs3gw.common.environment.database_url import database_of
+from rs3gw.common.environment.database_url import database_settings
 from rs3gw.common.environment.env import (
     envbool,
     envchoice,
@@ -29,8 +29,8 @@ from rs3gw.common.environment.env import (
     envstr,
     is_set,
     require_both,
+    secrets_with_bom,
     use_region_values,
-    with_marks,
 )
 from rs3gw.common.environment.join_grant import load as load_grant
 from rs3gw.common.environment.mail_server import mail_server
@@ -39,7 +39,7 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.web.forwarded import THIS_MACHINE, networks
 from rs3gw.django_settings import *  # noqa: F403  (Django reads them here)
-from rs3gw.django_settings import logging_at, single_sign_on
+from rs3gw.django_settings import logging_config, oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.version import VERSION as RS3GW_VERSION  # noqa: F401  (others read it here)
 
@@ -353,7 +353,7 @@ RS3GW_STS_DURATION_MAX_SECONDS = envduration(
 )
 if RS3GW_STS_ACCOUNT and not RS3GW_OIDC_ISSUER:
     raise SettingError("RS3GW_STS_ACCOUNT", RS3GW_STS_ACCOUNT, "it needs RS3GW_OIDC_ISSUER")
-SOCIALACCOUNT_PROVIDERS = single_sign_on(
+SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
     issuer=RS3GW_OIDC_ISSUER,
     client_id=RS3GW_OIDC_CLIENT_ID,
     secret=RS3GW_OIDC_CLIENT_SECRET,
@@ -374,7 +374,7 @@ if not SECRET_KEY and not is_set("RS3GW_DATABASE_URL"):
     RS3GW_HAS_OWN_KEY = bool(SECRET_KEY)
 RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=32)
 SECRET_KEY_FALLBACKS = list(filter(None, RS3GW_SECRET_KEY_FALLBACKS.splitlines()))
-SECRET_KEY_FALLBACKS += with_marks("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECRET")
+SECRET_KEY_FALLBACKS += secrets_with_bom("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECRET")
 if not SECRET_KEY:
     is_checked = {"pytest", "mypy"} & sys.modules.keys()
     if _command not in _SECRETLESS and not _command.startswith("-") and not is_checked:
@@ -413,10 +413,10 @@ RS3GW_DATABASE_CONNECTIONS_MAX, _worker_connections = (
 )
 # The worker does not sync its cursors and heartbeats: after a loss of power, receivers know what
 # they have.
-WORKER_DATABASE = database_of(
+WORKER_DATABASE = database_settings(
     RS3GW_DATABASE_URL, connections_max=_worker_connections, is_relaxed=True
 )
-_database = database_of(
+_database = database_settings(
     RS3GW_DATABASE_URL,
     connections_max=RS3GW_DATABASE_CONNECTIONS_MAX,
     is_read_only=_command == "check",
@@ -469,7 +469,7 @@ if SESSION_COOKIE_SECURE:
 if _is_https_public and not RS3GW_TLS_CERT:
     SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
 
-LOGGING = logging_at(RS3GW_LOG_LEVEL, log_format=RS3GW_LOG_FORMAT, region=RS3GW_REGION)
+LOGGING = logging_config(RS3GW_LOG_LEVEL, log_format=RS3GW_LOG_FORMAT, region=RS3GW_REGION)
 
 RS3GW_LIFECYCLE_INTERVAL_SECONDS = max(1.0, min(3600.0, RS3GW_LIFECYCLE_DAY_SECONDS / 4))
 RS3GW_HEARTBEAT_INTERVAL = timedelta(seconds=RS3GW_HEARTBEAT_INTERVAL_SECONDS)

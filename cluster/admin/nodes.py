@@ -19,7 +19,7 @@ from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import history_state
-from rs3gw.common.build_info import release
+from rs3gw.common.build_info import format_release
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge
 from rs3gw.common.web.search import Hit, finder
@@ -120,7 +120,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="version", ordering="version")
     def release(self, row: Node) -> str:
-        return release(row.version, row.metadata.get(LABEL_COMMIT, ""))
+        return format_release(row.version, row.metadata.get(LABEL_COMMIT, ""))
 
     @admin.display(description="Why it is not a member yet")
     def waits_because(self, row: Node) -> str:

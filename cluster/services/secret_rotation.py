@@ -74,7 +74,7 @@ def rotate(*, author: str) -> ClusterSecret:
         made_at_ms=clock.now_ms(),
     )
     absorb([secret])
-    audit_trail.note("cluster secret", secret.name, None, {"made_by": secret.made_by})
+    audit_trail.record_change("cluster secret", secret.name, None, {"made_by": secret.made_by})
     share(SECTION, export())
     logger.info("the cluster secret %s was created by %s", secret.name, secret.made_by)
     return secret

@@ -78,7 +78,7 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     report(f"{identity.load().node_id} asks to join, fingerprint {ticket.fingerprint}.")
     answer = _wait_for_approval(ticket, seeds, report)
     granted = _decrypt_grant(answer, ticket, seeds)
-    join_grant.keep(settings.RS3GW_DATA_DIR, granted)
+    join_grant.save(settings.RS3GW_DATA_DIR, granted)
     (settings.RS3GW_DATA_DIR / KEY_FILE_NAME).unlink(missing_ok=True)
     report(f"Joined {granted.region}, approved by {answer.get('approved_by')}.")
     return granted

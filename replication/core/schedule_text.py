@@ -25,7 +25,7 @@ def parse_windows(text: str, zone: str = "UTC") -> list[Window]:
     Raises:
         BadLimit: The message names the line and gives an example.
     """
-    lines = [typed_values.plain(line) for line in re.split(r"[\n;]", text) if line.strip()]
+    lines = [typed_values.normalize(line) for line in re.split(r"[\n;]", text) if line.strip()]
     if len(lines) > WINDOWS_MAX:
         raise BadLimit(f"A schedule has at most {WINDOWS_MAX} lines.")
     windows = []

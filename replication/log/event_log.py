@@ -8,7 +8,7 @@ from typing import Any
 from replication.core.events import EventKind, ReplicationEvent
 from replication.models import ReplicationEventRecord
 from rs3gw.common import clock, database, hlc
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows
 
 _COLUMNS = (
@@ -155,7 +155,7 @@ def _entry_from_row(row: database.Row, payload: Mapping[str, Any]) -> LogEntry:
         bucket_incarnation=row[12],
         key=row[13],
         version_id=row[14],
-        context=NOTHING_SEEN if row[15] == "{}" else VectorClock.from_json(json.loads(row[15])),
+        context=EMPTY_CLOCK if row[15] == "{}" else VectorClock.from_json(json.loads(row[15])),
         body_sha256=row[16],
         body_size_bytes=row[17],
         payload=payload,

@@ -126,7 +126,7 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
             setattr(register, field, content)
         register.updated_at = clock.utcnow()
         register.save()
-        audit_trail.note(scope.replace("_", " "), name, former, value)
+        audit_trail.record_change(scope.replace("_", " "), name, former, value)
         apply(name if ":" not in scope else f"{scope}/{name}", value)
     RegisterRevision.objects.create(
         register=register, is_winner=wins, created_at=clock.utcnow(), **fields

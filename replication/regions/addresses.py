@@ -7,7 +7,7 @@ from django.conf import settings
 from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
-from rs3gw.common.allowed_addresses import refusal_of
+from rs3gw.common.allowed_addresses import refusal_reason
 
 
 def allowed(host: str, port: int, *, called: str) -> list[str]:
@@ -23,7 +23,7 @@ def allowed(host: str, port: int, *, called: str) -> list[str]:
         raise PeerUnreachable(f"{host} cannot be resolved. Check the name.") from None
     addresses = list(dict.fromkeys(str(entry[4][0]) for entry in entries))
     for address in addresses:
-        reason = refusal_of(address, settings.RS3GW_LOCAL_TARGETS)
+        reason = refusal_reason(address, settings.RS3GW_LOCAL_TARGETS)
         if reason:
             raise DestinationRefused(
                 f"Nothing is sent to {called}: {reason}. RS3GW_LOCAL_TARGETS can allow it.",

@@ -64,7 +64,7 @@ class _Watch:
         self._due_at = float("inf")
         self._is_cut_off = False
         self._after_start: CatchUp | None = None
-        self._is_node_current = shared_state.numbers()
+        self._is_node_current = shared_state.shared_integers()
 
     def start(self) -> None:
         """Start the watcher thread, assuming that this process has missed changes."""

@@ -26,7 +26,7 @@ from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
 from rs3gw.common import confirmation, identity
-from rs3gw.common.connection_errors import printable, reason_of
+from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
@@ -152,7 +152,7 @@ def _send(
     except UnicodeError:
         raise ChannelError("The user and the password for mail must be ASCII text.") from None
     except (SMTPException, OSError) as error:
-        reason = reason_of(error)
+        reason = failure_reason(error)
         raise ChannelError(
             f"{server.host}:{server.port} did not accept the mail: {reason}. Check the server, "
             "its port and the encryption."

@@ -111,7 +111,7 @@ def _of_node() -> dict[Key, float]:
 
 def of_tasks() -> dict[Key, float]:
     """Return the problems of background tasks."""
-    tasks = task_states.of_this_node()
+    tasks = task_states.local_statuses()
     # The scheduler runs this, so it is not stopped; it has only failed to report.
     if task_states.is_scheduler_stopped(tasks):
         return {}

@@ -14,7 +14,7 @@ from replication.regions import addresses
 from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.common import clock, confirmation, trust
-from rs3gw.common.connection_errors import reason_of
+from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
 
 CONNECT_SECONDS = 5.0
@@ -47,7 +47,7 @@ def post(url: str, secret: str, body: bytes) -> None:
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     except (OSError, http.client.HTTPException) as error:
-        raise ChannelError(f"{host} did not accept the message: {reason_of(error)}.") from None
+        raise ChannelError(f"{host} did not accept the message: {failure_reason(error)}.") from None
     if 300 <= status < 400:
         raise ChannelError(f"{host} redirects to another address. Enter that one instead.")
     if status >= 300:

@@ -75,11 +75,11 @@ def status() -> Status:
         is_confirmed=False,
         cause=mark.cause,
         reason=mark.reason,
-        since=_since(mark),
+        since=_unconfirmed_since(mark),
         obstacle=confirmation.why_not_confirmable() or mark.obstacle,
-        original_runs_at=_running_original(mark),
+        original_runs_at=_running_original_address(mark),
         effects=effects,
-        summary=list(_sentences(effects)),
+        summary=list(_describe_effects(effects)),
     )
 
 
@@ -94,18 +94,18 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
         return
     if refusal := confirmation.why_not_confirmable():
         raise CannotConfirm(refusal)
-    if not is_forced and (address := _running_original(mark)):
+    if not is_forced and (address := _running_original_address(mark)):
         raise CannotConfirm(
             f"The original still runs at {address}. Stop it first: two nodes with the same name "
             "delete each other's copies."
         )
-    take_own_writer_id()
+    renew_shared_writer_id()
     confirmation.confirm(by=author)
     for tier in StorageClass.objects.all():
         classes.confirm_restore(tier)
 
 
-def take_own_writer_id() -> None:
+def renew_shared_writer_id() -> None:
     """Give a copied node its own writer id, or other regions would skip its changes as old.
 
     A node that has other members asks them when it joins whether it needs overview.
@@ -119,11 +119,11 @@ def take_own_writer_id() -> None:
         confirmation.save(replace(mark, shared_actor=0), is_update=True)
 
 
-def _since(mark: Mark) -> datetime:
+def _unconfirmed_since(mark: Mark) -> datetime:
     return clock.from_ms(int(mark.since * 1000))
 
 
-def _running_original(mark: Mark) -> str:
+def _running_original_address(mark: Mark) -> str:
     """Return the address at which the original answers; "" if it does not."""
     own = cluster.read().rows.get(identity.load().node_id)
     # Before its first start, the node's row still is the original's.
@@ -137,7 +137,9 @@ def _effects(mark: Mark) -> Effects:
     for overview in replication.lanes_overview():
         if overview.lane.destination_kind == DestinationKind.REGION:
             waiting[overview.lane.destination] += overview.pending + overview.retrying
-    local = ReplicationEventRecord.objects.filter(created_at__gte=_since(mark)).exclude(bucket="")
+    local = ReplicationEventRecord.objects.filter(created_at__gte=_unconfirmed_since(mark)).exclude(
+        bucket=""
+    )
     return replace(
         _expirations(),
         waiting_changes=dict(sorted((+waiting).items())),
@@ -170,13 +172,13 @@ def _expirations() -> Effects:
     )
 
 
-def _sentences(effects: Effects) -> Iterator[str]:
+def _describe_effects(effects: Effects) -> Iterator[str]:
     if names := effects.expiring_buckets:
         more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
         yield (
             f"Lifecycle rules and history delete {'' if effects.is_count_complete else 'at least '}"
-            f"{_count(effects.expiring_objects, 'object')} and "
-            f"{_count(effects.expiring_versions, 'older version')} in "
+            f"{_plural(effects.expiring_objects, 'object')} and "
+            f"{_plural(effects.expiring_versions, 'older version')} in "
             f"{', '.join(names[:NAMES_SHOWN])}{more}. Rules that replicate deletes also delete "
             "their copies."
         )
@@ -185,21 +187,21 @@ def _sentences(effects: Effects) -> Iterator[str]:
     else:
         yield "Not all objects were checked: lifecycle rules and history may delete some."
     for region, count in effects.waiting_changes.items():
-        yield f"The node sends {_count(count, 'waiting change')} to {region}."
+        yield f"The node sends {_plural(count, 'waiting change')} to {region}."
     if effects.local_changes:
         yield (
-            f"Clients made {_count(effects.local_changes, 'change')} on this node meanwhile, "
-            f"including {_count(effects.local_deletes, 'delete')}. They stay, and are replicated."
+            f"Clients made {_plural(effects.local_changes, 'change')} on this node meanwhile, "
+            f"including {_plural(effects.local_deletes, 'delete')}. They stay, and are replicated."
         )
     if effects.waiting_notifications:
-        yield f"The node sends {_count(effects.waiting_notifications, 'waiting notification')}."
+        yield f"The node sends {_plural(effects.waiting_notifications, 'waiting notification')}."
     if effects.open_jobs:
-        yield f"The node continues {_count(effects.open_jobs, 'job')}."
+        yield f"The node continues {_plural(effects.open_jobs, 'job')}."
     if effects.storage_classes:
         yield f"The node moves and deletes objects in {', '.join(effects.storage_classes)}."
     if settings.RS3GW_BODY_ENDPOINT is not None:
         yield "The node deletes the bodies in its S3 body store that its data does not refer to."
 
 
-def _count(number: int, noun: str) -> str:
+def _plural(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
-from rs3gw.backup.core.records import BackupBroken, BackupError
+from rs3gw.backup.core.records import BackupDamaged, BackupError
 from rs3gw.common.crypto.secretbox import derive_key
-from rs3gw.common.text_files import MARK, text_of
+from rs3gw.common.text_files import BOM, decode_text
 from rs3gw.storage.core import encrypted_bodies
 
 MAGIC = b"rs3gw backup 1 "
@@ -51,7 +51,7 @@ def read_key(key_file: str, passphrase_file: str) -> BackupKey:
     name = key_file or passphrase_file
     try:
         with Path(name).open("rb") as file:
-            secret = text_of(file.read(FILE_BYTES_MAX)).strip()
+            secret = decode_text(file.read(FILE_BYTES_MAX)).strip()
     except (OSError, UnicodeDecodeError) as error:
         raise BackupError(f"{name} cannot be read as text: {error}") from None
     least = KEY_BYTES_MIN if key_file else PASSPHRASE_CHARS_MIN
@@ -71,7 +71,7 @@ def seal(records: Iterable[bytes], key: BackupKey) -> Iterator[bytes]:
 def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[bytes]:
     """Yield the decrypted records of a backup; `head` has its first `HEAD_BYTES`.
 
-    Raises `BackupError` if it is no backup or the key is wrong, and `BackupBroken` if it is
+    Raises `BackupError` if it is no backup or the key is wrong, and `BackupDamaged` if it is
     damaged.
     """
     kind, text = head[len(MAGIC) : len(MAGIC) + 1], head[len(MAGIC) + 1 : -1]
@@ -95,7 +95,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
             yield plain
     except encrypted_bodies.SealedBodyBroken as error:
         if is_open:
-            raise BackupBroken(str(error)) from None
+            raise BackupDamaged(str(error)) from None
         raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
@@ -105,7 +105,7 @@ def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     Releases before 0.2 used the byte order mark of a key file as a part of the key.
     """
     chunks, again = tee(chunks)
-    with_mark = replace(key, secret=MARK + key.secret)
+    with_mark = replace(key, secret=BOM + key.secret)
     for candidate, start in ((key, chunks), (with_mark, again)):
         derived = candidate.derive(salt)
         with suppress(encrypted_bodies.SealedBodyBroken):

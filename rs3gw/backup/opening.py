@@ -49,7 +49,7 @@ class OpenBackup:
 
 
 @contextmanager
-def opened(
+def serve_backup(
     file: str, key: BackupKey, *, port: int = 0, parent: str = ""
 ) -> Iterator[tuple[OpenBackup, "subprocess.Popen[bytes]"]]:
     """Restore and serve a backup; afterwards stop its process and remove its folder.
@@ -65,16 +65,16 @@ def opened(
             folder = Path(stack.enter_context(made)).resolve()
             path = _as_regular_file(file, folder)
             with path.open("rb") as stream:
-                manifest = services.manifest_of(stream, key)
+                manifest = services.read_manifest(stream, key)
         except OSError as error:
             raise BackupError(f"{error.filename or file}: {error.strerror}.") from None
         # The port stays reserved during the restore, which may take long.
-        with _reserved(port) as reserved:
+        with _reserve_port(port) as reserved:
             port = reserved.getsockname()[1]
             backup = _describe(manifest, folder, port)
             environment = _environment(backup, manifest["secrets"], port)
             _restore(path, key, folder, environment)
-        server = stack.enter_context(_running(["serve", "--init"], folder, environment))
+        server = stack.enter_context(_child_process(["serve", "--init"], folder, environment))
         _wait_until_listening(server, port, folder)
         yield backup, server
 
@@ -91,7 +91,7 @@ def _as_regular_file(name: str, folder: Path) -> Path:
     return folder / "backup"
 
 
-def _reserved(port: int) -> socket.socket:
+def _reserve_port(port: int) -> socket.socket:
     reserved = socket.socket()
     reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
@@ -142,7 +142,7 @@ def _restore(path: Path, key: BackupKey, folder: Path, environment: Mapping[str,
     write_durably(key_file, key.secret)
     option = "--passphrase-file" if key.is_passphrase else "--key-file"
     arguments = ["backup", "restore", str(path), option, str(key_file)]
-    with _running(arguments, folder, environment) as process:
+    with _child_process(arguments, folder, environment) as process:
         # It takes as long as the backup is large, and a signal ends the wait.
         if process.wait():
             raise BackupError(last_output(folder).removeprefix("CommandError: "))
@@ -150,7 +150,7 @@ def _restore(path: Path, key: BackupKey, folder: Path, environment: Mapping[str,
 
 
 @contextmanager
-def _running(
+def _child_process(
     arguments: list[str], folder: Path, environment: Mapping[str, str]
 ) -> Iterator["subprocess.Popen[bytes]"]:
     with (folder / "log").open("wb") as log:

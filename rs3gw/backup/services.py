@@ -14,7 +14,7 @@ from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
 from rs3gw.backup import keys, tables
-from rs3gw.backup.core.records import BackupBroken, BackupError, Consumer, Totals, Writer, read
+from rs3gw.backup.core.records import BackupDamaged, BackupError, Consumer, Totals, Writer, read
 from rs3gw.backup.keys import BackupKey
 from rs3gw.common import clock, confirmation, data_location, identity, ids
 from rs3gw.common.identity import Identity
@@ -64,9 +64,9 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
             with tables.snapshot():
                 yield from tables.dump(writer, has_bodies=has_bodies)
             if has_bodies:
-                yield from _bodies(writer)
+                yield from _body_records(writer)
             if has_bodies and has_moved:
-                yield from _moved_bodies(writer)
+                yield from _moved_body_records(writer)
         yield writer.end()
 
     for chunk in keys.seal(records(), key):
@@ -75,7 +75,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
     return Summary(manifest, writer.totals)
 
 
-def _bodies(writer: Writer) -> Iterator[bytes]:
+def _body_records(writer: Writer) -> Iterator[bytes]:
     for path in _body_files():
         with path.open("rb") as file:
             yield from writer.body(path.name, _chunks(file))
@@ -86,7 +86,7 @@ def _bodies(writer: Writer) -> Iterator[bytes]:
             yield from writer.body(sha256, chunks)
 
 
-def _moved_bodies(writer: Writer) -> Iterator[bytes]:
+def _moved_body_records(writer: Writer) -> Iterator[bytes]:
     try:
         for sha256, chunks in reading.for_backup():
             yield from writer.body(sha256, chunks)
@@ -123,7 +123,7 @@ def create_file(
         raise BackupError(f"{target} already exists. Choose another name.")
     partial = target.with_name(f"{target.name}.partial")
     try:
-        with open(partial, "wb", opener=_private) as file:
+        with open(partial, "wb", opener=_open_private) as file:
             summary = create(file, key, has_bodies=has_bodies, has_moved=has_moved)
             os.fsync(file.fileno())
         partial.replace(target)
@@ -135,7 +135,7 @@ def create_file(
     return target, summary
 
 
-def _private(name: str, flags: int) -> int:
+def _open_private(name: str, flags: int) -> int:
     return os.open(name, flags, 0o600)
 
 
@@ -144,7 +144,7 @@ def verify(file: IO[bytes], key: BackupKey) -> Summary:
     return _read(file, key, Consumer())
 
 
-def secrets_in(file: IO[bytes], key: BackupKey) -> dict[str, str]:
+def read_secrets(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     """Return the secrets of the node in a backup, by the names of their settings."""
     reader = Consumer()
     _read(file, key, reader)
@@ -161,7 +161,7 @@ class _ManifestReader(Consumer):
         raise _ManifestRead
 
 
-def manifest_of(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
+def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
     """Return the manifest of a backup, with its secrets; the rest is neither read nor checked."""
     reader = _ManifestReader()
     with suppress(_ManifestRead):
@@ -181,7 +181,7 @@ def _read(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
     head = file.read(keys.HEAD_BYTES)
     try:
         totals = read(keys.unseal(head, _chunks(file), key), consumer)
-    except BackupBroken as error:
+    except BackupDamaged as error:
         raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
     manifest = {name: value for name, value in consumer.manifest.items() if name != "secrets"}
     return Summary(manifest, totals)
@@ -211,12 +211,16 @@ class _Restorer(Consumer):
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
         # The original may still use its S3 body store, so nothing is written there yet.
-        if body.inline is None and settings.RS3GW_BODY_STORE == "s3" and _is_stored(sha256):
+        if (
+            body.inline is None
+            and settings.RS3GW_BODY_STORE == "s3"
+            and _is_in_s3_body_store(sha256)
+        ):
             body.discard()
         body.install()
 
 
-def _is_stored(sha256: str) -> bool:
+def _is_in_s3_body_store(sha256: str) -> bool:
     try:
         return s3_bodies.is_intact(sha256)
     except BodyStoreDown:
@@ -237,7 +241,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
             "its people, settings and objects with those of the backup."
         )
     try:
-        with _unconfirmed(), ExitStack() as stack:
+        with _marked_unconfirmed(), ExitStack() as stack:
             consumer = _Restorer(stack)
             summary = _read(file, key, consumer)
             consumer.loader.reset_sequences()
@@ -272,7 +276,7 @@ def _upgrade(node_id: str) -> None:
 
 
 @contextmanager
-def _unconfirmed() -> Iterator[None]:
+def _marked_unconfirmed() -> Iterator[None]:
     """Mark this node before its data changes; an error undoes the mark, a crash does not."""
     before = confirmation.current_mark()
     confirmation.mark_unconfirmed()
@@ -315,8 +319,12 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
             f"RS3GW_CLUSTER_NODE_ID is {name!r}. Give the node its old name."
         )
     # The backup's secret key may be one of the fallback keys by now.
-    known = set().union(*(_lines(getattr(settings, setting)) for setting in _SECRETS.values()))
-    missing = [name for name in _SECRETS if not _lines(manifest["secrets"].get(name)) <= known]
+    known = set().union(
+        *(_nonempty_lines(getattr(settings, setting)) for setting in _SECRETS.values())
+    )
+    missing = [
+        name for name in _SECRETS if not _nonempty_lines(manifest["secrets"].get(name)) <= known
+    ]
     if missing:
         raise BackupError(
             f"The backup was made with a different {' and '.join(missing)}, and its secrets "
@@ -325,5 +333,5 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
         )
 
 
-def _lines(text: object) -> set[str]:
+def _nonempty_lines(text: object) -> set[str]:
     return {line.strip() for line in str(text or "").splitlines() if line.strip()}

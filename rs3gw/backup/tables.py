@@ -16,7 +16,7 @@ from django.core.management.color import no_style
 from django.db import connection, models, transaction
 from django.db.migrations.executor import MigrationExecutor
 
-from rs3gw.backup.core.records import ROWS_BYTES, BackupBroken, Writer
+from rs3gw.backup.core.records import ROWS_BYTES, BackupDamaged, Writer
 
 CHUNK_ROWS = 1000
 Model = type[models.Model]
@@ -87,7 +87,7 @@ _WITH_BODIES = frozenset(
 )
 
 
-def tables(*, has_bodies: bool, models_of: Apps = apps) -> dict[str, Model]:
+def backed_up_models(*, has_bodies: bool, models_of: Apps = apps) -> dict[str, Model]:
     left_out = _NOT_BACKED_UP if has_bodies else _NOT_BACKED_UP | _WITH_BODIES
     all_models = models_of.get_models(include_auto_created=True)
     return {
@@ -154,12 +154,12 @@ def snapshot() -> Iterator[None]:
 
 def dump(writer: Writer, *, has_bodies: bool) -> Iterator[bytes]:
     """Yield all rows as records; call it inside a `snapshot`."""
-    for name, model in tables(has_bodies=has_bodies).items():
+    for name, model in backed_up_models(has_bodies=has_bodies).items():
         columns = [field.attname for field in model._meta.concrete_fields]
         rows, size_bytes = [], 0
         query = model._base_manager.order_by("pk").values_list(*columns)
         for values in query.iterator(chunk_size=CHUNK_ROWS):
-            rows.append(json.dumps(values, default=_plain))
+            rows.append(json.dumps(values, default=_to_json_text))
             size_bytes += len(rows[-1])
             if size_bytes >= ROWS_BYTES:
                 yield writer.rows(name, columns, rows)
@@ -168,7 +168,7 @@ def dump(writer: Writer, *, has_bodies: bool) -> Iterator[bytes]:
             yield writer.rows(name, columns, rows)
 
 
-def _plain(value: object) -> str:
+def _to_json_text(value: object) -> str:
     """Return a value as text that its field can read again."""
     if isinstance(value, datetime | date):
         return value.isoformat()
@@ -184,7 +184,7 @@ class Loader:
 
     def __init__(self, *, has_bodies: bool, models_of: Apps = apps) -> None:
         self._apps = models_of
-        self._tables = tables(has_bodies=has_bodies, models_of=models_of)
+        self._tables = backed_up_models(has_bodies=has_bodies, models_of=models_of)
 
     def clear(self) -> None:
         """Empty all tables of this node, also those that are not in the backup."""
@@ -196,19 +196,21 @@ class Loader:
     def insert_rows(
         self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]
     ) -> None:
-        """Insert rows unchanged; raises `BackupBroken` for an unknown table or a wrong value."""
+        """Insert rows unchanged; raises `BackupDamaged` for an unknown table or a wrong value."""
         model = self._tables.get(table)
         fields = {} if model is None else {f.attname: f for f in model._meta.concrete_fields}
         if model is None or set(columns) != set(fields):
-            raise BackupBroken(f"it has a table {table[:80]!r} that this release does not know")
+            raise BackupDamaged(f"it has a table {table[:80]!r} that this release does not know")
         chosen = [fields[name] for name in columns]
         names = ", ".join(_quoted(str(field.column)) for field in chosen)
         marks = ", ".join(["%s"] * len(chosen))
         statement = f"INSERT INTO {_quoted(model._meta.db_table)} ({names}) VALUES ({marks})"  # noqa: S608
         try:
-            values = [[_stored(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows]
+            values = [
+                [_to_db_value(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows
+            ]
         except (ValueError, TypeError, ValidationError) as error:
-            raise BackupBroken(f"a row of {table} is invalid: {error}") from None
+            raise BackupDamaged(f"a row of {table} is invalid: {error}") from None
         with connection.cursor() as cursor:
             cursor.executemany(statement, values)
 
@@ -220,7 +222,7 @@ class Loader:
                 cursor.execute(statement)
 
 
-def _stored(field: Any, value: Any) -> Any:
+def _to_db_value(field: Any, value: Any) -> Any:
     if isinstance(field, models.JSONField):
         # In a column that is not nullable, None is JSON's null, not SQL's NULL.
         is_sql_null = value is None and field.null

@@ -25,7 +25,7 @@ METADATA_SERVICES = frozenset(
 _TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
 
 
-def refusal_of(address: str, allowed: Collection[str]) -> str:
+def refusal_reason(address: str, allowed: Collection[str]) -> str:
     """Return why an address is refused; "" if it is allowed.
 
     Args:

@@ -26,6 +26,6 @@ def commit() -> str:
     return result.stdout.strip()
 
 
-def release(version: str, built_from: str) -> str:
+def format_release(version: str, built_from: str) -> str:
     """Return a version with its commit, as people read it."""
     return f"{version} ({built_from})" if built_from else version

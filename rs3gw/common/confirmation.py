@@ -146,7 +146,7 @@ def confirm(by: str = "a person") -> None:
         raise CannotConfirm(refusal)
     save(None)
     name = identity.load().node_id
-    audit_trail.note("node", name, {"is_confirmed": False}, {"is_confirmed": True})
+    audit_trail.record_change("node", name, {"is_confirmed": False}, {"is_confirmed": True})
     logger.warning("this node was confirmed by %s: its background work starts", by)
 
 

@@ -26,7 +26,7 @@ _REASONS: tuple[tuple[type[BaseException] | tuple[type[BaseException], ...], str
 )
 
 
-def reason_of(error: BaseException) -> str:
+def failure_reason(error: BaseException) -> str:
     """Return the reason as a clause without a full stop, whichever library wrapped the error."""
     if isinstance(error, Rs3gwError):
         return error.message.rstrip(".")
@@ -42,9 +42,9 @@ def reason_of(error: BaseException) -> str:
     return re.sub(r"\bb(['\"])(.*?)\1", r"“\2”", text) or "the server gave an unexpected answer"
 
 
-def sentence_of(error: BaseException) -> str:
+def failure_sentence(error: BaseException) -> str:
     """Return the reason as a full sentence."""
-    reason = reason_of(error)
+    reason = failure_reason(error)
     is_plain_word = reason.partition(" ")[0].isalpha()
     return f"{reason[0].upper()}{reason[1:]}." if is_plain_word else f"{reason}."
 

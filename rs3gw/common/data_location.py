@@ -53,13 +53,13 @@ def is_recorded() -> bool:
     return (_directory() / FILE_NAME).exists()
 
 
-def notice_copy() -> None:
+def detect_copy() -> None:
     """Mark this node as unconfirmed if its data directory is a copy, and record where it is."""
     directory = _directory()
-    former, now = _recorded(directory), _location_of(directory)
+    former, now = _recorded_location(directory), _location_of(directory)
     if former is None or former == now or not identity.path().exists():
         return
-    if reason := _why_copy(former, now):
+    if reason := _copy_reason(former, now):
         actor = identity.load().actor
         confirmation.mark_unconfirmed(confirmation.Cause.COPIED, reason, shared_actor=actor)
     record()
@@ -72,13 +72,13 @@ def record() -> None:
         with locked_directory(directory):
             if not (directory / ANCHOR_NAME).exists():
                 (directory / ANCHOR_NAME).touch()
-            if (now := _location_of(directory)) != _recorded(directory):
+            if (now := _location_of(directory)) != _recorded_location(directory):
                 write_durably(directory / FILE_NAME, json.dumps(asdict(now)), mode=0o644)
     except OSError as error:
         logger.warning("the location of the data directory cannot be recorded: %s", error)
 
 
-def hold() -> None:
+def lock_as_served() -> None:
     """Take a shared lock that marks the data directory as served, until this process ends."""
     with suppress(OSError):
         fcntl.flock(os.open(_directory() / ANCHOR_NAME, os.O_RDONLY), fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -94,7 +94,7 @@ def may_be_served() -> bool:
     return False
 
 
-def _why_copy(former: Location, now: Location) -> str:
+def _copy_reason(former: Location, now: Location) -> str:
     """Return why the directory is a copy; "" if nothing proves that."""
     if former.path != now.path and _holds_original(former, now):
         return f"Its data directory is a copy of {former.path}."
@@ -155,7 +155,7 @@ def _location_of(directory: Path) -> Location:
     )
 
 
-def _recorded(directory: Path) -> Location | None:
+def _recorded_location(directory: Path) -> Location | None:
     try:
         return Location(**json.loads((directory / FILE_NAME).read_text(encoding="utf-8")))
     except (OSError, ValueError, TypeError):

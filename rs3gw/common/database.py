@@ -22,11 +22,11 @@ _INVALID_UTF8 = "Could not decode to UTF-8"
 _SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS text)"
 
 
-class _Own(threading.local):
+class _ThreadState(threading.local):
     wrapper: BaseDatabaseWrapper | None = None
 
 
-_own = _Own()
+_own = _ThreadState()
 
 
 def own_connection() -> BaseDatabaseWrapper:
@@ -174,7 +174,7 @@ class Returning:
             return fetch_one(self._select, key)
 
 
-def moment(value: Any) -> datetime:
+def to_datetime(value: Any) -> datetime:
     """Return a time that a statement has read: SQLite keeps it as text, in UTC."""
     found = datetime.fromisoformat(value) if isinstance(value, str) else value
     return found if found.tzinfo else found.replace(tzinfo=UTC)
@@ -237,7 +237,7 @@ class _CommitObserver:
 _observer = _CommitObserver()
 
 
-def mark() -> object | None:
+def commit_marker() -> object | None:
     """Return a value that changes with every commit; None inside a transaction.
 
     Read it before the queries whose results you want to cache.

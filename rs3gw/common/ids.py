@@ -58,7 +58,7 @@ def new_upload_id(node_id: str) -> str:
     return base64.urlsafe_b64encode(raw).decode().rstrip("=")
 
 
-def upload_home(upload_id: str) -> str:
+def node_of_upload(upload_id: str) -> str:
     """Return the node that an upload id names, "" when it names none."""
     try:
         raw = base64.urlsafe_b64decode(upload_id + "=" * (-len(upload_id) % 4))

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from rs3gw.common.text_files import MARK, position
+from rs3gw.common.text_files import BOM, position
 
 # The names and list indexes that lead to a value.
 Path = tuple[str | int, ...]
@@ -14,7 +14,7 @@ _TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s{}\[\],:"]+')
 # Deeper values get the position of a parent: each path costs memory by its length.
 _DEPTH_MAX = 16
 _ADVICE = {
-    MARK: "save the file as UTF-8 without a byte order mark",
+    BOM: "save the file as UTF-8 without a byte order mark",
     "\xa0": "replace this non-breaking space with a plain one",
     **dict.fromkeys("'‘’“”„", 'use straight double quotes (")'),
     **dict.fromkeys("/#", "JSON has no comments"),

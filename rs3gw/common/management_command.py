@@ -11,21 +11,21 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from rs3gw.common import data_location
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.text_files import text_of
+from rs3gw.common.text_files import decode_text
 
 AUTHOR = "command line"
 SECRET_BYTES_MAX = 4096
 
 
-def add_json(parser: argparse.ArgumentParser) -> None:
+def add_json_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
-def secret_in(name: str) -> str:
+def read_secret(name: str) -> str:
     """Read a secret from a file, or from stdin for `-`; other users could read an argument."""
     try:
         with sys.stdin.buffer if name == "-" else Path(name).open("rb") as file:
-            return text_of(file.read(SECRET_BYTES_MAX)).strip()
+            return decode_text(file.read(SECRET_BYTES_MAX)).strip()
     except (OSError, UnicodeDecodeError) as error:
         raise CommandError(f"{name} cannot be read: {error}") from None
 
@@ -53,13 +53,13 @@ class ReportCommand(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Take only `--json`; a command with more arguments replaces this."""
-        add_json(parser)
+        add_json_option(parser)
 
     def execute(self, *args: Any, **options: Any) -> Any:
         self.is_json = options.get("json", False)
         try:
             # A command may be the first to run on a copied data directory.
-            data_location.notice_copy()
+            data_location.detect_copy()
             return super().execute(*args, **options)
         except Rs3gwError as error:
             raise CommandError(error.message) from None

@@ -11,7 +11,7 @@ def write_durably(target: Path, text: str, *, mode: int = 0o600) -> None:
     """Replace a file by one with this text; a crash leaves the old one or the new one."""
     target.parent.mkdir(parents=True, exist_ok=True)
     temporary = target.with_suffix(".new")
-    with open(temporary, "w", encoding="utf-8", opener=_private) as file:
+    with open(temporary, "w", encoding="utf-8", opener=_open_private) as file:
         if mode != 0o600:
             os.fchmod(file.fileno(), mode)
         file.write(text)
@@ -43,5 +43,5 @@ def locked_directory(directory: Path) -> Iterator[None]:
         os.close(fd)
 
 
-def _private(name: str, flags: int) -> int:
+def _open_private(name: str, flags: int) -> int:
     return os.open(name, flags, 0o600)

@@ -24,7 +24,7 @@ CALL_SECONDS_MAX = 10.0
 _objects: dict[tuple[str, str], object] = {}
 
 
-class SupervisorSilent(Rs3gwError):
+class SupervisorTimeout(Rs3gwError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = "The main process of this node does not answer. Retry in a moment."
@@ -71,7 +71,7 @@ class _Proxy:
 
 def _call(pipe: Connection, name: tuple[str, str], method: str, /, *args: Any, **named: Any) -> Any:
     if not _Supervisor.lock.acquire(timeout=CALL_SECONDS_MAX):
-        raise SupervisorSilent
+        raise SupervisorTimeout
     try:
         _Supervisor.calls += 1
         pipe.send((_Supervisor.calls, name, method, args, named))
@@ -82,12 +82,12 @@ def _call(pipe: Connection, name: tuple[str, str], method: str, /, *args: Any, *
                 if error is not None:
                     raise error
                 return result
-        raise SupervisorSilent
+        raise SupervisorTimeout
     finally:
         _Supervisor.lock.release()
 
 
-def answer_call(pipe: Connection) -> None:
+def handle_call(pipe: Connection) -> None:
     """Answer one call of a web process, in the supervisor."""
     call, name, method, args, named = pipe.recv()
     try:
@@ -98,13 +98,13 @@ def answer_call(pipe: Connection) -> None:
         pipe.send((call, None, error))
 
 
-def numbers(count: int = 1) -> memoryview:
+def shared_integers(count: int = 1) -> memoryview:
     """Return 64-bit integers that all web processes see at once; reading them costs nothing."""
     assert _Supervisor.pipe is None, "import this module before the web processes are forked"
     return memoryview(mmap.mmap(-1, 8 * count)).cast("q")
 
 
-def renew(version: memoryview) -> None:
+def bump_version(version: memoryview) -> None:
     """Give the first shared integer a new value, so that all processes drop their caches."""
     version[0] = int.from_bytes(os.urandom(7))
 

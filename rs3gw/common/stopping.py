@@ -9,16 +9,16 @@ from rs3gw.common import process_state
 # Python runs signal handlers only in the main thread, which does not wake up if the kernel delivers
 # the signal to another one.
 POLL_SECONDS = 1.0
-_asked = process_state.resettable(threading.Event())
+_stop_requested = process_state.resettable(threading.Event())
 
 
 def begin() -> None:
     """Ask all long jobs of this process to stop."""
-    _asked.set()
+    _stop_requested.set()
 
 
 def is_stopping() -> bool:
-    return _asked.is_set()
+    return _stop_requested.is_set()
 
 
 class StopSignals:

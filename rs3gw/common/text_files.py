@@ -4,8 +4,8 @@ import codecs
 from typing import BinaryIO
 
 FILE_BYTES_MAX = 4 * 2**20
-MARK = "\ufeff"
-_MARKS = {
+BOM = "\ufeff"
+_ENCODING_BY_BOM = {
     codecs.BOM_UTF8: "utf-8-sig",
     codecs.BOM_UTF16_LE: "utf-16",
     codecs.BOM_UTF16_BE: "utf-16",
@@ -22,18 +22,20 @@ def read_text(file: BinaryIO) -> str:
     if len(data) > FILE_BYTES_MAX:
         raise UnreadableFile(f"it is too large; at most {FILE_BYTES_MAX} bytes are read")
     try:
-        return text_of(data)
+        return decode_text(data)
     except UnicodeDecodeError as error:
         raise UnreadableFile(encoding_problem(error)) from None
 
 
-def text_of(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     r"""Return the text of a file without its byte order mark, its lines ending in `\n`.
 
     Raises:
         UnicodeDecodeError: It is neither UTF-8 nor marked as UTF-16.
     """
-    encoding = next((name for mark, name in _MARKS.items() if data.startswith(mark)), "utf-8")
+    encoding = next(
+        (name for mark, name in _ENCODING_BY_BOM.items() if data.startswith(mark)), "utf-8"
+    )
     return data.decode(encoding).replace("\r\n", "\n").replace("\r", "\n")
 
 

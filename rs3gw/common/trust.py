@@ -37,7 +37,7 @@ def context() -> ssl.SSLContext:
     return made
 
 
-def has_additions() -> bool:
+def has_extra_cas() -> bool:
     """Return whether the operator has named any authorities."""
     return bool(bundle() or os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"))
 

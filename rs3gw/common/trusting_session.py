@@ -18,9 +18,9 @@ class _Adapter(HTTPAdapter):
             conn.conn_kw["ssl_context"] = conn.trusting_context
 
 
-def trusting(session: requests.Session | None = None) -> requests.Session:
+def session_with_extra_cas(session: requests.Session | None = None) -> requests.Session:
     """Return the session, or a new one, with the operator's authorities added."""
     session = session or requests.Session()
-    if trust.has_additions():
+    if trust.has_extra_cas():
         session.mount("https://", _Adapter())
     return session

@@ -37,7 +37,7 @@ class Unreadable(ValueError):
     """Typed text cannot be read; the message gives an example."""
 
 
-def plain(text: str) -> str:
+def normalize(text: str) -> str:
     """Return text with ASCII digits, dashes and single spaces, and without invisible marks."""
     text = unicodedata.normalize("NFKC", text).translate(_SIGNS)
     visible = (str(unicodedata.decimal(c, c)) for c in text if unicodedata.category(c) != "Cf")
@@ -46,7 +46,7 @@ def plain(text: str) -> str:
 
 def boolean(text: str) -> bool:
     """Read `true`, `yes`, `on` or `1` and their opposites, in any case."""
-    word = plain(text).lower()
+    word = normalize(text).lower()
     if word not in TRUE_WORDS | FALSE_WORDS:
         raise Unreadable("Write true or false; yes, no, on, off, 1 and 0 work too.")
     return word in TRUE_WORDS
@@ -54,7 +54,7 @@ def boolean(text: str) -> bool:
 
 def count(text: str) -> int:
     """Read a whole number: `20000`, `20,000`, `20.000`, `20 000`, `20'000` or `2,00,000`."""
-    text = plain(text)
+    text = normalize(text)
     if len(text) > 30 or not (text.isdecimal() or _GROUPED.fullmatch(text)):
         raise Unreadable("Write a whole number, such as 20000 or 20,000.")
     return int(re.sub(r"\D", "", text))
@@ -62,7 +62,7 @@ def count(text: str) -> int:
 
 def number(text: str) -> Decimal:
     """Read a number with a decimal point or a decimal comma."""
-    text = plain(text)
+    text = normalize(text)
     if both := re.fullmatch(r"([1-9]\d{0,2})[.,](\d{3})", text):
         fraction = both[2].rstrip("0") or "0"
         raise Unreadable(
@@ -80,7 +80,7 @@ def number(text: str) -> Decimal:
 
 def size(text: str) -> int:
     """Read bytes. `1 GB` and `1 GiB` both mean 1024 MiB."""
-    match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", plain(text).lower())
+    match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", normalize(text).lower())
     if not match:
         raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
     if not match[2]:
@@ -90,7 +90,7 @@ def size(text: str) -> int:
 
 def rate(text: str) -> int:
     """Read bytes per second from `10 MB/s` or `100 Mbit/s`; `no limit` is 0."""
-    text = plain(text)
+    text = normalize(text)
     if text.lower() in {"no limit", "unlimited", "none"}:
         return 0
     volume = re.sub(r"(?i: ?(/ ?s(ec)?|per second))$|(?<=B)ps$", "", text)
@@ -104,7 +104,7 @@ def rate(text: str) -> int:
 
 def duration(text: str, *, unit_seconds: int = 1) -> float:
     """Read seconds from `5 min`, `1,5 h`, `1 h 30 min`, or a bare number of `unit_seconds`."""
-    text = plain(text).lower()
+    text = normalize(text).lower()
     if re.fullmatch(_NUMBER, text):
         return float(number(text) * unit_seconds)
     part = rf"({_NUMBER}) ?([a-z]+)"
@@ -121,7 +121,7 @@ def amount(text: str) -> float:
 
 def time_of_day(text: str) -> time:
     """Read `18:30`, `18.30`, `18h30` or `6:30 pm`."""
-    text = plain(text).lower()
+    text = normalize(text).lower()
     if re.fullmatch(TIME_OF_DAY, text):
         hour, minute, second = [*map(int, re.findall(r"\d+", text)), 0, 0][:3]
         if "m" in text:
@@ -133,7 +133,7 @@ def time_of_day(text: str) -> time:
 
 def day(text: str) -> date:
     """Read `2027-03-31`, `31.03.2027`, `3/31/2027`, `31 March 2027` or `2027年3月31日`."""
-    text = re.sub(r"(?<=\d)(st|nd|rd|th)\b", "", plain(text).lower())
+    text = re.sub(r"(?<=\d)(st|nd|rd|th)\b", "", normalize(text).lower())
     parts = [part for part in re.split(r"[-./, 年月日년월일]+", text) if part]
     names = {name[:n]: str(i) for i, name in enumerate(_MONTHS.split(), 1) for n in (3, 4, 9)}
     with suppress(ValueError, OverflowError):
@@ -168,7 +168,7 @@ def moment(text: str, *, now: datetime, where: tzinfo = UTC) -> datetime:
     Args:
         where: The time zone of a text that ends in none.
     """
-    text = plain(text).lower()
+    text = normalize(text).lower()
     try:
         if span := re.fullmatch(r"in (.+)|(.+) ago", text):
             return now + timedelta(seconds=duration(span[1]) if span[1] else -duration(span[2]))

@@ -102,4 +102,4 @@ class VectorClock(Mapping[int, int]):
         return cls(dict(zip(map(int, value), map(int, value.values()), strict=True)))
 
 
-NOTHING_SEEN = VectorClock()
+EMPTY_CLOCK = VectorClock()

@@ -17,7 +17,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from yaml.reader import ReaderError
 
 from rs3gw.common.json_text import Path
-from rs3gw.common.text_files import MARK, position
+from rs3gw.common.text_files import BOM, position
 from rs3gw.config.core.document import PROBLEMS_MAX, BadConfiguration, Problem
 
 TEXT_CHARS_MAX = 2**20
@@ -121,7 +121,7 @@ def read_yaml(text: str) -> Any:
 
 def _without_json_tabs(text: str) -> str:
     """Return JSON with spaces for the tabs that indent it, which PyYAML refuses."""
-    if not text.lstrip(MARK).lstrip().startswith("{"):
+    if not text.lstrip(BOM).lstrip().startswith("{"):
         return text
     return re.sub(
         r'"(?:[^"\\\n]|\\.)*"?|\t', lambda found: " " if found[0] == "\t" else found[0], text

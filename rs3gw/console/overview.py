@@ -204,7 +204,7 @@ def _signals() -> Signals:
     has_run = confirmation.is_confirmed() and (
         clock.monotonic() - _started_at > IDLE_AFTER.total_seconds()
     )
-    tasks = task_states.of_this_node()
+    tasks = task_states.local_statuses()
     is_down = is_idle and has_run and task_states.is_scheduler_stopped(tasks)
     expects_worker = (
         shared_state.has_supervisor() and clock.monotonic() - _started_at > WORKER_START_SECONDS

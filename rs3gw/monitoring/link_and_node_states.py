@@ -11,7 +11,7 @@ from replication.log.status import failures
 from replication.log.status import selectors as replication
 from replication.log.status.link_reports import LinkReport
 from replication.regions.pauses import region_pauses
-from rs3gw.common.build_info import release
+from rs3gw.common.build_info import format_release
 from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
 
 NODE_TONES = {
@@ -128,6 +128,6 @@ def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         counts=node.is_member,
         last_seen_at=node.last_seen,
         address=node.address,
-        version=release(node.version, node.commit),
+        version=format_release(node.version, node.commit),
         admin_url=node.admin_url,
     )

@@ -70,7 +70,7 @@ def start_reporting(number: int) -> None:
         while os.eventfd_read(_wakers[number]):
             try:
                 _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
-            except (shared_state.SupervisorSilent, OSError):
+            except (shared_state.SupervisorTimeout, OSError):
                 logger.exception("web process %d cannot report its metrics", number)
 
     threading.Thread(target=report, name="metrics", daemon=True).start()

@@ -49,7 +49,7 @@ TASKS = Endpoint(
 
 @serve(TASKS)
 def answer_peer(caller: Caller, request: None) -> list[TaskStatus]:
-    return task_states.of_this_node()
+    return task_states.local_statuses()
 
 
 def of_node(node_id: str = "") -> list[TaskStatus]:
@@ -59,7 +59,7 @@ def of_node(node_id: str = "") -> list[TaskStatus]:
         NoSuchNode, TasksUnavailable: The node is no member, or does not report its tasks.
     """
     if node_id in ("", identity.load().node_id):
-        return task_states.of_this_node()
+        return task_states.local_statuses()
     node = cluster.member(node_id)
     if node is None:
         raise NoSuchNode("This region has no node of that name. The page Nodes lists all.")

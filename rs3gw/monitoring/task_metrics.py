@@ -32,7 +32,7 @@ GAUGES: tuple[tuple[str, str, Callable[[TaskStatus], float]], ...] = (
 
 
 def collect() -> Iterator[Metric]:
-    tasks = task_states.of_this_node()
+    tasks = task_states.local_statuses()
     for name, text, value_of in GAUGES:
         gauges = GaugeMetricFamily(name, text, labels=["task"])
         for task in tasks:

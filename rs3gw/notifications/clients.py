@@ -16,7 +16,7 @@ from urllib.parse import unquote, urlsplit
 from replication.regions import addresses
 from rs3gw.alerts import webhook
 from rs3gw.common import clock, confirmation, trust
-from rs3gw.common.connection_errors import sentence_of
+from rs3gw.common.connection_errors import failure_sentence
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications.core.event_messages import Message, as_json
@@ -98,7 +98,7 @@ def _as_target_failure() -> Iterator[None]:
     except Exception as error:  # noqa: BLE001  (each library has errors of its own)
         if isinstance(error, TimeoutError) or clock.monotonic() > ends_at:
             raise TargetFailed("The target did not answer in time.") from None
-        raise TargetFailed(sentence_of(error)) from None
+        raise TargetFailed(failure_sentence(error)) from None
 
 
 def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
@@ -149,7 +149,7 @@ def _nats(to: _Endpoint, stack: ExitStack) -> Send:
 
     async def stop_connecting(error: Exception) -> None:
         if not client.is_connected:
-            raise TargetFailed(sentence_of(error))
+            raise TargetFailed(failure_sentence(error))
 
     def send(message: Message) -> None:
         headers = {"Nats-Msg-Id": message.message_id}

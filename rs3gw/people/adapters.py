@@ -12,7 +12,7 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponseRedirect
 from django.urls import reverse
 
-from rs3gw.common.trusting_session import trusting
+from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.people import services
 from rs3gw.people.core.roles import role_from
 
@@ -53,7 +53,7 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
     """Lets people in by single sign-on, with the role of their group."""
 
     def get_requests_session(self) -> Any:
-        return trusting(super().get_requests_session())
+        return session_with_extra_cas(super().get_requests_session())
 
     def is_open_for_signup(self, request: HttpRequest, sociallogin: Any) -> bool:
         """Return True: `pre_social_login` has refused people without a role."""

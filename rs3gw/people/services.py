@@ -92,7 +92,9 @@ def person_of(user: User) -> Person:
 def demand_second_factor(user: User, *, is_needed: bool) -> None:
     if person_of(user).needs_second_factor != is_needed:
         fields = {"needs_second_factor": is_needed}
-        audit_trail.note("person", user.username, {"needs_second_factor": not is_needed}, fields)
+        audit_trail.record_change(
+            "person", user.username, {"needs_second_factor": not is_needed}, fields
+        )
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
 
 
@@ -109,7 +111,7 @@ def use_on_all_nodes(user: User) -> None:
         raise NotSharedError(
             f"First make sure that {user} is active and has a role and a password."
         )
-    audit_trail.note(
+    audit_trail.record_change(
         "person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"}
     )
     Person.objects.update_or_create(user=user, defaults={"replaces": True})
@@ -128,7 +130,7 @@ def role_of(user: Any) -> Role | None:
 def set_role(user: User, role: Role | None) -> None:
     """Give a person a role instead of the former one; None removes all permissions."""
     former = role_of(user)
-    audit_trail.note("person", user.get_username(), {"role": former}, {"role": role})
+    audit_trail.record_change("person", user.get_username(), {"role": former}, {"role": role})
     user.is_staff = role is not None
     user.is_superuser = role == Role.ADMIN
     user.save(update_fields=["is_staff", "is_superuser"])
@@ -164,7 +166,7 @@ def make_token(
     user_tokens.filter(expires_at__lt=now).delete()
     if user_tokens.count() >= TOKENS_MAX:
         raise TooManyTokensError
-    audit_trail.note(
+    audit_trail.record_change(
         "token", name or user.get_username(), None, {"for": user.username, "role": role}
     )
     text = secrets.token_hex(TOKEN_BYTES)
@@ -218,7 +220,9 @@ def change_person(
     if is_active is not None:
         user.is_active = is_active
     if password is not None:
-        audit_trail.note("person", user.get_username(), {"password": "old"}, {"password": "new"})
+        audit_trail.record_change(
+            "person", user.get_username(), {"password": "old"}, {"password": "new"}
+        )
         user.set_password(password)
     user.save()
     if needs_second_factor is not None:
@@ -230,7 +234,7 @@ def change_person(
 
 def remove_person(user: User) -> None:
     check_not_last_admin(user)
-    audit_trail.note("person", user.get_username(), {"role": role_of(user)}, None)
+    audit_trail.record_change("person", user.get_username(), {"role": role_of(user)}, None)
     user.delete()
 
 
@@ -245,7 +249,7 @@ def has_second_factor(user: User) -> bool:
 
 
 def drop_second_factor(user: User) -> None:
-    audit_trail.note(
+    audit_trail.record_change(
         "person", user.get_username(), {"second factor": "on"}, {"second factor": "off"}
     )
     _authenticators(user).delete()

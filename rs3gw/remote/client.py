@@ -10,10 +10,10 @@ from urllib.parse import urlencode, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 from rs3gw.common import clock, trust
-from rs3gw.common.connection_errors import reason_of
+from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
 
-ANSWER_BYTES_MAX = 2**28
+RESPONSE_BYTES_MAX = 2**28
 CHUNK_BYTES = 2**16
 HINT = "Is this the address of the node's S3 port?"
 
@@ -51,7 +51,7 @@ class Client:
         self._token = token
         self._timeout_seconds = timeout_seconds
         # A handler that is added later would come after the default one, and never be called.
-        secure = [HTTPSHandler(context=_trust(ca_file))] if parts.scheme == "https" else []
+        secure = [HTTPSHandler(context=_tls_context(ca_file))] if parts.scheme == "https" else []
         self._opener = build_opener(_NoRedirects, *secure)
 
     def request(
@@ -83,14 +83,14 @@ class Client:
             text, is_json = self._read(request)
         except HTTPError as error:
             with error:
-                raise _refusal(error.code, error.read(CHUNK_BYTES)) from None
+                raise _error_from_response(error.code, error.read(CHUNK_BYTES)) from None
         except TimeoutError:
             raise RemoteError(
                 f"{self.url} did not answer within {self._timeout_seconds:g} seconds. "
                 "Use --timeout to wait longer."
             ) from None
         except (URLError, HTTPException, OSError) as error:
-            raise RemoteError(f"{self.url} cannot be reached: {reason_of(error)}.") from None
+            raise RemoteError(f"{self.url} cannot be reached: {failure_reason(error)}.") from None
         if not text or (allows_bytes and not is_json):
             return text or None
         try:
@@ -106,13 +106,13 @@ class Client:
                 text += chunk
                 if clock.monotonic() > deadline:
                     raise TimeoutError
-                if len(text) > ANSWER_BYTES_MAX:
+                if len(text) > RESPONSE_BYTES_MAX:
                     raise RemoteError("The answer is too large. Request fewer items.")
             is_json = "json" in response.headers.get("Content-Type", "")
         return bytes(text), is_json
 
 
-def _trust(ca_file: str) -> ssl.SSLContext:
+def _tls_context(ca_file: str) -> ssl.SSLContext:
     if not ca_file:
         return trust.context()
     try:
@@ -121,10 +121,10 @@ def _trust(ca_file: str) -> ssl.SSLContext:
         raise RemoteError(f"The CA file {ca_file} cannot be used: {error}") from None
 
 
-def _refusal(status: int, text: bytes) -> RemoteError:
+def _error_from_response(status: int, text: bytes) -> RemoteError:
     try:
         problem = json.loads(text)
-        lines = [problem["message"], *_reasons(problem.get("fields") or {})]
+        lines = [problem["message"], *_field_errors(problem.get("fields") or {})]
     except (ValueError, KeyError, TypeError):
         return RemoteError(
             f"The server answered with status {status}, but not like an rs3gw node. {HINT}"
@@ -132,12 +132,12 @@ def _refusal(status: int, text: bytes) -> RemoteError:
     return RemoteError("\n  ".join(lines), code=str(problem.get("code")))
 
 
-def _reasons(fields: Any, path: str = "") -> list[str]:
+def _field_errors(fields: Any, path: str = "") -> list[str]:
     match fields:
         case Mapping():
-            inner = [_reasons(value, f"{path}{name}: ") for name, value in fields.items()]
+            inner = [_field_errors(value, f"{path}{name}: ") for name, value in fields.items()]
         case list():
-            inner = [_reasons(value, path) for value in fields]
+            inner = [_field_errors(value, path) for value in fields]
         case _:
             return [f"{path}{fields}"]
     return [reason for reasons in inner for reason in reasons]

@@ -19,11 +19,11 @@ from rs3gw.common.environment import env
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.json_text import read_json
 from rs3gw.common.private_file import write_durably
-from rs3gw.common.text_files import MARK, UnreadableFile, read_text, text_of
+from rs3gw.common.text_files import BOM, UnreadableFile, decode_text, read_text
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
-from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
-from rs3gw.remote.spelling import ALONE, Step, Steps, Switch
+from rs3gw.remote.operations import COMPLETION_VARIABLE, OPERATIONS, URL, Operation
+from rs3gw.remote.spelling import NO_VALUE, SubcommandGroup, Switch, SwitchCommand
 
 ROWS = 1000
 LABEL_CHARS_MAX = 100
@@ -83,11 +83,11 @@ def _store_option(ctx: click.Context, param: click.Parameter, value: Any) -> Non
         ctx.find_root().ensure_object(dict)[param.name] = value
 
 
-def _count(text: str) -> int:
+def _parse_count(text: str) -> int:
     return max(1, typed_fields.COUNT.whole_number(text))
 
 
-def _timeout(text: str) -> float:
+def _parse_timeout(text: str) -> float:
     seconds = typed_fields.SECONDS.number(text)
     if not 1 <= seconds <= TIMEOUT_SECONDS_MAX:
         raise ValueError("Write a duration from 1 s to 1 h.")
@@ -105,7 +105,9 @@ def _common_options(*, hidden: bool) -> list[click.Parameter]:
         option("--token", "API token. Prefer RS3GW_TOKEN: other users can see command lines."),
         option("--token-file", "A file with the token; default: RS3GW_TOKEN_FILE."),
         option("--ca-file", "CA certificate to trust, if the node's is not from a public CA."),
-        option("--timeout", "How long to wait, such as 90s or 5m.", type=_timeout, metavar="TIME"),
+        option(
+            "--timeout", "How long to wait, such as 90s or 5m.", type=_parse_timeout, metavar="TIME"
+        ),
         click.Option(
             ["--json"], is_flag=True, help="Print JSON.", expose_value=False, callback=_store_option
         ),
@@ -133,7 +135,7 @@ def _client(*, needs_token: bool = True, seconds: float = 60) -> Client:
 def _token_in_file() -> str:
     file = _options().get("token_file")
     try:
-        return text_of(Path(file).read_bytes()).strip() if file else ""
+        return decode_text(Path(file).read_bytes()).strip() if file else ""
     except (OSError, UnicodeDecodeError) as error:
         raise RemoteError(f"The token file cannot be read: {error}") from None
 
@@ -159,32 +161,32 @@ def _all_pages(client: Client, operation: Operation, filters: Mapping[str, Any])
     return rows[:limit]
 
 
-def _fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
+def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
     names = operation.options()
     fields = {names.get(name, name): value for name, value in given.items() if value is not None}
     for name in fields.keys() & operation.switches.split():
-        fields[name] = True if fields[name] == ALONE else fields[name]
+        fields[name] = True if fields[name] == NO_VALUE else fields[name]
     for name in fields.keys() & operation.files.split():
         file = fields.pop(name)
         if name.endswith("_file"):
-            fields[name.removesuffix("_file")] = _text_of(file).strip()
+            fields[name.removesuffix("_file")] = _read_file(file).strip()
         else:
             fields[name] = base64.b64encode(file.read()).decode()
     if "policy" in fields:
-        fields["policy"] = _policy_in(fields["policy"])
+        fields["policy"] = _read_policy(fields["policy"])
     return {**fields, **operation.fixed}
 
 
-def _policy_in(given: str) -> str:
+def _read_policy(given: str) -> str:
     """Return a policy that is given as JSON, as the name of a file, or as `-` for stdin."""
-    text = given.removeprefix(MARK)
+    text = given.removeprefix(BOM)
     name = text.removeprefix("file://")
     if not text.strip() or "{" in text:
         return text
     try:
         with click.open_file(name, "rb") as file:
-            return _text_of(cast("BinaryIO", file))
+            return _read_file(cast("BinaryIO", file))
     except OSError as error:
         raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
 
@@ -193,10 +195,10 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
     client = _client(seconds=operation.seconds)
     is_confirmed = given.pop("yes", False)
     # Only a bare `--force` prompts, as on a node. Scripts say `--force true` and never did.
-    must_prompt = given.get("force") == ALONE and not is_confirmed and sys.stdin.isatty()
+    must_prompt = given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty()
     if must_prompt and not click.confirm("Writes may be lost. Force the fail-over?", err=True):
         raise RemoteError("Nothing was changed.")
-    fields = _fields(operation, given)
+    fields = _request_fields(operation, given)
     if operation.columns:
         columns = operation.columns.split()
         response = _all_pages(client, operation, fields)
@@ -210,7 +212,7 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
     else:
         response = client.request(operation.method, path, body=fields)
     special = {"trace": printing.trace, "explain": printing.explanation}
-    _print(response, special.get(operation.command, printing.facts))
+    _print(response, special.get(operation.command, printing.field_lines))
 
 
 def _rows_in(response: Any, name: str) -> Any:
@@ -227,7 +229,7 @@ def _command(operation: Operation, name: str) -> click.Command:
         *(click.Argument([field]) for field in [*operation.in_path(), *operation.needs.split()]),
         *(click.Argument([field], required=False) for field in operation.optional.split()),
         *(
-            click.Option([_flag(option)], type=_count if option == "limit" else None)
+            click.Option([_flag(option)], type=_parse_count if option == "limit" else None)
             for option in operation.options()
         ),
         *(Switch([_flag(field)], metavar="[yes|no]") for field in operation.switches.split()),
@@ -242,11 +244,13 @@ def _command(operation: Operation, name: str) -> click.Command:
 
     more: dict[str, Any] = {"callback": run, "params": params, "help": operation.help}
     if any(other.command.startswith(f"{operation.command} ") for other in OPERATIONS):
-        return Steps(name, invoke_without_command=True, **more)
-    return Step(name, **more)
+        return SubcommandGroup(name, invoke_without_command=True, **more)
+    return SwitchCommand(name, **more)
 
 
-def _add_to(parent: click.Group, *params: click.Parameter) -> Callable[[Callable[..., None]], None]:
+def _subcommand_of(
+    parent: click.Group, *params: click.Parameter
+) -> Callable[[Callable[..., None]], None]:
     """Add a function as a command; its docstring is the help text."""
 
     def add(function: Callable[..., None]) -> None:
@@ -271,7 +275,7 @@ for _operation in OPERATIONS:
     _parent.add_command(_command(_operation, _step))
 
 
-@_add_to(
+@_subcommand_of(
     cast("click.Group", remote.commands["conflicts"]),
     click.Argument(["conflict"], default=""),
     click.Option(["--keep"], default="newest", help="A write, or a rule such as largest."),
@@ -289,7 +293,7 @@ def _resolve(conflict: str, keep: str, others_to: str, **many: str) -> None:
     else:
         path, body = "settle", {**many, "rule": keep}
     response = _client().request("POST", f"/api/conflicts/{path}/", body=body)
-    _print(response, printing.facts)
+    _print(response, printing.field_lines)
     if response.get("failed"):
         click.get_current_context().exit(1)
 
@@ -300,32 +304,34 @@ _FILE = click.Argument(["file"], type=click.File("rb"))
 _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does not list.")
 
 
-@_add_to(config, click.Option(["-o", "--output"], type=click.Path(dir_okay=False, writable=True)))
+@_subcommand_of(
+    config, click.Option(["-o", "--output"], type=click.Path(dir_okay=False, writable=True))
+)
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _print(_client().request("GET", "/api/config/"), printing.facts)
+        _print(_client().request("GET", "/api/config/"), printing.field_lines)
         return
     text = _client().request("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
     with click.open_file(output or "-", "wb") as target:
         target.write(text)
 
 
-@_add_to(config, _FILE, _PRUNE)
+@_subcommand_of(config, _FILE, _PRUNE)
 def _plan(file: BinaryIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
-    wanted = {"configuration": _text_of(file), "prune": prune}
+    wanted = {"configuration": _read_file(file), "prune": prune}
     response = _client().request("POST", "/api/config/plan/", body=wanted)
     _print(response, printing.plan)
     if response["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
 
 
-@_add_to(config, _FILE, _PRUNE, _YES)
+@_subcommand_of(config, _FILE, _PRUNE, _YES)
 def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
     client = _client()
-    wanted = {"configuration": _text_of(file), "prune": prune}
+    wanted = {"configuration": _read_file(file), "prune": prune}
     plan = client.request("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
         _print(plan, printing.plan)
@@ -349,7 +355,7 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
         _print(response, lambda done: [f"Done: {len(done['changes'])} changed."])
 
 
-@_add_to(remote, click.Option(["--user"], prompt="Name", help="A staff user of the node."))
+@_subcommand_of(remote, click.Option(["--user"], prompt="Name", help="A staff user of the node."))
 def _login(user: str) -> None:
     """Get a token for a name and password, and store it in the token file."""
     file = _options().get("token_file") or os.environ.get("RS3GW_TOKEN_FILE")
@@ -378,7 +384,7 @@ def _read_secret(what: str) -> str:
     return str(click.prompt(what, hide_input=sys.stdin.isatty(), err=True))
 
 
-@_add_to(
+@_subcommand_of(
     remote,
     click.Argument(["method"], type=click.Choice(METHODS, case_sensitive=False)),
     click.Argument(["path"]),
@@ -387,7 +393,7 @@ def _read_secret(what: str) -> str:
 )
 def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None) -> None:
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
-    values = dict(_pair(field) for field in fields)
+    values = dict(_parse_field(field) for field in fields)
     is_query = method == "GET" or data is not None
     response = _client().request(
         method,
@@ -402,7 +408,7 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
         click.echo(json.dumps(response, indent=2, ensure_ascii=False))
 
 
-@_add_to(remote, click.Argument(["word"], default=""))
+@_subcommand_of(remote, click.Argument(["word"], default=""))
 def _routes(word: str) -> None:
     """List the requests for `rs3gw api`; with a word, only those that contain it."""
     paths = _client().request("GET", "/api/schema/", query={"format": "json"})["paths"]
@@ -416,22 +422,22 @@ def _routes(word: str) -> None:
     _print(matching, lambda lines: printing.table(lines, ("method", "path", "does")))
 
 
-@_add_to(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))
+@_subcommand_of(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))
 def _completion(shell: str) -> None:
     """Print the shell completion; `docs/command-line.md` says where it goes."""
     completion = get_completion_class(shell)
     assert completion is not None
-    click.echo(completion(remote, {}, "rs3gw", COMPLETING).source())
+    click.echo(completion(remote, {}, "rs3gw", COMPLETION_VARIABLE).source())
 
 
-def _text_of(file: BinaryIO) -> str:
+def _read_file(file: BinaryIO) -> str:
     try:
         return read_text(file)
     except UnreadableFile as error:
         raise RemoteError(f"{file.name} cannot be read: {error}") from None
 
 
-def _pair(field: str) -> tuple[str, Any]:
+def _parse_field(field: str) -> tuple[str, Any]:
     """Return name and value of `name=text` or `name:=JSON`."""
     name, is_given, text = field.partition("=")
     if not name or not is_given:
@@ -446,4 +452,4 @@ def _pair(field: str) -> tuple[str, Any]:
 
 
 def run(args: Sequence[str]) -> None:
-    remote.main(args=list(args), prog_name="rs3gw", complete_var=COMPLETING)
+    remote.main(args=list(args), prog_name="rs3gw", complete_var=COMPLETION_VARIABLE)

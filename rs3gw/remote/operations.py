@@ -51,7 +51,7 @@ class Operation:
         return {one.partition("=")[0]: one.rpartition("=")[2] for one in self.takes.split()}
 
 
-def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]:
+def _actions(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]:
     return [
         Operation(f"{command} {step}", "POST", f"{path}{step}/", help)
         for step, help in steps.items()
@@ -129,7 +129,7 @@ OPERATIONS: Sequence[Operation] = (
         switches="read_through",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
-    *_steps("rules", "/api/rules/{name}/", _PAUSE),
+    *_actions("rules", "/api/rules/{name}/", _PAUSE),
     Operation(
         "grants", "GET", "/api/grants/", "List the regions that accounts may replicate to.",
         takes="region account",
@@ -200,7 +200,9 @@ OPERATIONS: Sequence[Operation] = (
         switches="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
-    *_steps("storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."}),
+    *_actions(
+        "storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."},
+    ),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(
@@ -208,7 +210,7 @@ OPERATIONS: Sequence[Operation] = (
         needs="kind region",
         takes="bucket rule",
     ),
-    *_steps(
+    *_actions(
         "jobs", "/api/jobs/{name}/",
         {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
     ),
@@ -216,7 +218,7 @@ OPERATIONS: Sequence[Operation] = (
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
-    *_steps("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
+    *_actions("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,
@@ -264,7 +266,7 @@ OPERATIONS: Sequence[Operation] = (
         switches="is_enabled has_token",
     ),
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
-    *_steps(
+    *_actions(
         "targets", _TARGET,
         {"test": "Send a test message.", "skip": "Skip the oldest event of a failing target."},
     ),
@@ -333,7 +335,7 @@ OPERATIONS: Sequence[Operation] = (
 )
 # fmt: on
 
-COMPLETING = "_RS3GW_COMPLETE"
+COMPLETION_VARIABLE = "_RS3GW_COMPLETE"
 URL = "RS3GW_URL"
 OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
 WITHOUT_OPERATION = frozenset({"api", "completion", "config", "login", "routes"})
@@ -343,7 +345,7 @@ COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OP
 
 
 def is_remote(args: Sequence[str], environment: Mapping[str, str]) -> bool:
-    if COMPLETING in environment or any(word.split("=")[0] == "--url" for word in args):
+    if COMPLETION_VARIABLE in environment or any(word.split("=")[0] == "--url" for word in args):
         return True
     first = args[0].split("=")[0] if args else ""
     if environment.get(URL):

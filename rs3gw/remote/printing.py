@@ -10,71 +10,72 @@ MARKS = {"create": "+", "change": "~", "delete": "-"}
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator[str]:
     """Return a head and a line for each row; a dot in a column selects a nested field."""
     head = [column.replace(".", " ").replace("_", " ").upper() for column in columns]
-    lines = [[cell(_field(row, column)) for column in columns] for row in rows]
+    lines = [[format_cell(_field(row, column)) for column in columns] for row in rows]
     widths = [max(map(len, column)) for column in zip(head, *lines, strict=True)]
     for line in (head, *lines):
         yield "  ".join(map(str.ljust, line, widths)).rstrip()
 
 
-def facts(response: Any) -> Iterator[str]:
+def field_lines(response: Any) -> Iterator[str]:
     """Return a line for each field of a response; nested ones and tables are indented."""
     if not isinstance(response, Mapping):
-        yield cell(response)
+        yield format_cell(response)
         return
     width = max(map(len, response), default=0)
     for name, value in response.items():
         if isinstance(value, Mapping) and value:
             yield f"{name}:"
-            yield from (f"  {line}" for line in facts(value))
+            yield from (f"  {line}" for line in field_lines(value))
         elif isinstance(value, list) and value and isinstance(value[0], Mapping):
             yield f"{name}:"
             yield from (f"  {line}" for line in table(value, list(value[0])))
         else:
-            yield f"{name.ljust(width)}  {cell(value)}"
+            yield f"{name.ljust(width)}  {format_cell(value)}"
 
 
 def trace(response: Mapping[str, Any]) -> Iterator[str]:
     """Return the state of an object, then each node, region and rule that has to do with it."""
-    yield cell(response["verdict"])
+    yield format_cell(response["verdict"])
     for place in [*response["members"], *response["regions"]]:
         served = place["served"] or {"kind": "nothing"}
         kind = served["kind"].replace("_", " ")
         version = f", version {served['version_id']}" if served.get("version_id") else ""
-        yield cell(f"  {place['name']}: {place['problem'] or kind + version}")
+        yield format_cell(f"  {place['name']}: {place['problem'] or kind + version}")
     for rule in response["rules"]:
         verb = "sends it" if rule["is_chosen"] else "does not send it"
         reason = f": {rule['reason']}" if rule["reason"] else ""
-        yield cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
+        yield format_cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
 
 
 def explanation(response: Mapping[str, Any]) -> Iterator[str]:
     """Return the decision about a request, then the statements that make it or come near."""
     verdict = "Allowed" if response["is_allowed"] else "Denied"
-    yield cell(f"{verdict}: {response['action']} on {response['resource']}")
-    yield cell(response["summary"])
+    yield format_cell(f"{verdict}: {response['action']} on {response['resource']}")
+    yield format_cell(response["summary"])
     for one in [*response["statements"], *response["near_misses"]]:
         sid = f" ({one['sid']})" if one["sid"] else ""
         verb = "nearly allows it" if one["mismatches"] else "decides"
-        yield cell(f"Statement {one['number']}{sid} of {one['policy']} {verb}:")
-        yield from (f"  {cell(line)}" for line in [*one["mismatches"], one["text"]])
+        yield format_cell(f"Statement {one['number']}{sid} of {one['policy']} {verb}:")
+        yield from (f"  {format_cell(line)}" for line in [*one["mismatches"], one["text"]])
 
 
 def plan(response: Mapping[str, Any]) -> Iterator[str]:
     """Return what a configuration changes, object by object."""
     for change in response["changes"]:
         action = change["action"]
-        yield f"{MARKS.get(action, '*')} {action} {cell(change['name'])} in {change['section']}"
+        subject = format_cell(change["name"])
+        yield f"{MARKS.get(action, '*')} {action} {subject} in {change['section']}"
         for name, value in change["values"].items():
-            old = f"{cell(value['before'])} -> " if action == "change" else ""
-            yield f"    {name}: {old}{cell(value['after'])}"
+            old = f"{format_cell(value['before'])} -> " if action == "change" else ""
+            yield f"    {name}: {old}{format_cell(value['after'])}"
     if not response["changes"]:
         yield "Nothing to change: everything is as the configuration says."
     if response["unnamed"]:
-        yield f"Not in the file, and kept without --prune: {cell(response['unnamed'])}"
-    yield from (f"Warning: {cell(warning)}" for warning in response.get("warnings", ()))
+        yield f"Not in the file, and kept without --prune: {format_cell(response['unnamed'])}"
+    yield from (f"Warning: {format_cell(warning)}" for warning in response.get("warnings", ()))
 
 
-def cell(value: Any) -> str:
+def format_cell(value: Any) -> str:
     """Return a value as one line, without control characters for the terminal."""
     if value in (None, "", [], {}):
         return "-"

@@ -36,7 +36,7 @@ _labels = shared_state.in_supervisor(__name__, Labels())
 def count(names: Iterable[str]) -> None:
     for name in names:
         # A request must not fail for the sake of a metric.
-        with suppress(shared_state.SupervisorSilent):
+        with suppress(shared_state.SupervisorTimeout):
             label = _label_of(name if _PLAIN_NAME.fullmatch(name) else OTHER)
             request_counters.IGNORED_HEADERS.labels(label).inc()
 

@@ -245,7 +245,7 @@ def _log_when_sent(
 ) -> None:
     """Log a request after its response was sent, so that no client waits for it."""
     is_change = request.method not in request_log.READS
-    has_line = request_log.is_wanted(response.status_code, is_change=is_change)
+    has_line = request_log.should_log(response.status_code, is_change=is_change)
     if not has_line and spans.exporter() is None:
         return
 
@@ -268,6 +268,6 @@ def _log_when_sent(
         if has_line:
             request_log.write("S3 request", method=method, status=status, started=started, **known)
         if spans.exporter() is not None:
-            spans.of_request(f"S3 {operation}", status, started, {"method": method, **known})
+            spans.export_request(f"S3 {operation}", status, started, {"method": method, **known})
 
     response._resource_closers.append(write)  # type: ignore[attr-defined]

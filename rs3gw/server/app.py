@@ -64,11 +64,11 @@ class LeanHandler:
         except BaseException:
             release_connections()
             raise
-        body = _Stream() if response.streaming else _Whole([response.content])  # type: ignore[attr-defined]
+        body = _StreamedBody() if response.streaming else _BufferedBody([response.content])  # type: ignore[attr-defined]
         body.response, body.file_slice = response, getattr(response, "file_to_stream", None)
         if database.has_read and response.status_code < 500 and not _is_durable(database, environ):
             body.close()
-            return _disk_fails(start_response)
+            return _disk_failure_response(start_response)
         try:
             status = f"{response.status_code} {response.reason_phrase}"
             start_response(status, list(response.items()))
@@ -78,7 +78,7 @@ class LeanHandler:
         return body
 
 
-class _Answer:
+class _ResponseBody:
     """A response's chunks; closing it releases the database connection."""
 
     response: Any
@@ -95,11 +95,11 @@ class _Answer:
             request_ids.end()
 
 
-class _Whole(_Answer, list[bytes]):
+class _BufferedBody(_ResponseBody, list[bytes]):
     """A body in one piece, whose length the server can compute."""
 
 
-class _Stream(_Answer):
+class _StreamedBody(_ResponseBody):
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.response)
 
@@ -121,7 +121,7 @@ def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
     return True
 
 
-def _disk_fails(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
+def _disk_failure_response(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
     error = NotSynced("The disk of this node is failing. Retry on another node.")
     logger.error("the disk fails to sync the database")
     kind = "application/xml" if is_s3 else "application/json"
@@ -154,7 +154,7 @@ def s3_port_app() -> WsgiApp:
             if _is_monitoring(environ["PATH_INFO"]) or _is_durable(own_connection(), environ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
-            return _disk_fails(start_response, is_s3=False)
+            return _disk_failure_response(start_response, is_s3=False)
         return endpoint(environ, start_response)
 
     return app
@@ -209,7 +209,7 @@ def peer_view(request: WSGIRequest) -> HttpResponseBase:
     request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     response: HttpResponseBase = match.func(request, *match.args, **match.kwargs)
     # Peer requests are too many to log; the view that applies events logs those.
-    if request_log.is_wanted(response.status_code, is_change=False):
+    if request_log.should_log(response.status_code, is_change=False):
         line = partial(
             request_log.write,
             "peer request",

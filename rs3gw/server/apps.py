@@ -27,13 +27,13 @@ class ServerConfig(AppConfig):
         background.connect_celery_signals()
         connection_created.connect(postgresql_session.configure)
         register(resealing.check, Tags.database)
-        register(check_names, "server")
+        register(check_unknown_settings, "server")
         # This is the last app. The garbage collector need not scan what is loaded by now.
         gc.freeze()
         gc.enable()
 
 
-def check_names(app_configs: Any, **_: Any) -> list[CheckMessage]:
+def check_unknown_settings(app_configs: Any, **_: Any) -> list[CheckMessage]:
     """Warn of RS3GW_* variables that this release does not read, such as misspelled ones."""
     return [
         Warning(
@@ -41,5 +41,5 @@ def check_names(app_configs: Any, **_: Any) -> list[CheckMessage]:
             hint=f"Did you mean {likely}?" if likely else "docs/settings.md names all settings.",
             id="server.W002",
         )
-        for name, likely in env.unknown().items()
+        for name, likely in env.unknown_variables().items()
     ]

@@ -27,7 +27,7 @@ def prepare() -> EmbeddedBroker | None:
         migrating.wait_for_tables()
     identity.load()
     if not shared_state.has_supervisor():
-        unconfirmed_start.notice()
+        unconfirmed_start.detect_restore_or_copy()
     program = redis_program()
     if settings.RS3GW_BROKER_URL or program is None:
         return None

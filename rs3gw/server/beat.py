@@ -65,7 +65,7 @@ class _ScheduledTask:
         mark = None
         # If the database is down, the task runs and records that error itself.
         with suppress(Exception):
-            mark = database.mark()
+            mark = database.commit_marker()
         is_unchanged = mark is not None and mark == self._idle_mark
         if is_unchanged and now - self._idle_since < IDLE_SECONDS_MAX:
             return

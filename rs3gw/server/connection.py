@@ -114,7 +114,7 @@ class Connection:
                 request = self._next_request(listener)
                 if isinstance(request, NextStep):
                     return request
-                step = self._admit_and_answer(app, request, listener)
+                step = self._admit_and_respond(app, request, listener)
                 if step is not None:
                     return step
                 if not listener.ready.empty() and clock.monotonic() > turn_ends:
@@ -164,7 +164,7 @@ class Connection:
             raise parser.failure
         return request
 
-    def _admit_and_answer(
+    def _admit_and_respond(
         self, app: WsgiApp, request: Request, listener: ListenerState
     ) -> NextStep | None:
         """Answer, queue or reject one request; return None if the next one may follow."""

@@ -11,7 +11,7 @@ from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 SQLITE_MIN = (3, 34)
-_FACTS = (
+_STATUS_QUERY = (
     "SELECT current_setting('server_encoding'), pg_is_in_recovery(), "
     "current_setting('transaction_read_only') = 'on', "
     "coalesce(has_schema_privilege(current_schema(), 'CREATE'), false), "
@@ -25,7 +25,7 @@ class UnusableDatabase(Rs3gwError):
     code = "UnusableDatabase"
 
 
-class _Facts(NamedTuple):
+class _PostgresqlStatus(NamedTuple):
     encoding: str
     is_standby: bool
     is_read_only: bool
@@ -39,14 +39,14 @@ def check() -> None:
     if connection.vendor == "sqlite":
         _check_sqlite()
     else:
-        _check_postgresql(_read_facts())
+        _check_postgresql(_read_postgresql_status())
 
 
-def warn() -> None:
+def log_warnings() -> None:
     """Log database problems that do not prevent the start."""
     if connection.vendor == "sqlite":
         return
-    facts = _read_facts()
+    facts = _read_postgresql_status()
     if facts.encoding != "UTF8":
         logger.warning(
             "the database has the encoding %s, so keys, tags and names outside ASCII can fail. "
@@ -78,7 +78,7 @@ def _check_sqlite() -> None:
             raise UnusableDatabase(f"This Python's SQLite lacks JSON functions. {advice}") from None
 
 
-def _check_postgresql(facts: _Facts) -> None:
+def _check_postgresql(facts: _PostgresqlStatus) -> None:
     if facts.is_standby:
         raise UnusableDatabase(
             "This PostgreSQL server is a read-only standby. Name the primary in "
@@ -89,7 +89,7 @@ def _check_postgresql(facts: _Facts) -> None:
             "The database is read-only. Turn default_transaction_read_only off for this database "
             "and its user."
         )
-    # A node that has its data there already must still start: see `warn`.
+    # A node that has its data there already must still start: see `log_warnings`.
     if facts.has_tables:
         return
     if facts.encoding != "UTF8":
@@ -104,11 +104,11 @@ def _check_postgresql(facts: _Facts) -> None:
         )
 
 
-def _read_facts() -> _Facts:
+def _read_postgresql_status() -> _PostgresqlStatus:
     try:
         with connection.cursor() as cursor:
-            cursor.execute(_FACTS)
-            return _Facts(*cursor.fetchone())
+            cursor.execute(_STATUS_QUERY)
+            return _PostgresqlStatus(*cursor.fetchone())
     except NotSupportedError as error:
         raise UnusableDatabase(
             f"{error} Upgrade the server, or name another one in RS3GW_DATABASE_URL."

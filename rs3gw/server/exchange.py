@@ -29,7 +29,7 @@ UNDERSCORED = "rs3gw.underscored_headers"
 PLAIN_HEADERS = "rs3gw.headers"
 _breaks_line = re.compile("[\r\n\0]").search
 # The server frames responses; an application cannot set these.
-OUR_HEADERS = frozenset(
+SERVER_HEADERS = frozenset(
     {"connection", "content-length", "transfer-encoding", "keep-alive", "server", "date"}
 )
 
@@ -159,12 +159,12 @@ class Exchange:
         try:
             response = app(self._environ(base), self._start)
             self._keeps_alive = self._keeps_alive and not server.is_closing
-            self._send_answer(response)
+            self._send_response(response)
         except ClientGoneError:
             self._keeps_alive = False
         except Exception:
             logger.exception("the application failed")
-            self._answer_failure()
+            self._send_internal_error()
         finally:
             try:
                 if hasattr(response, "close"):
@@ -185,7 +185,7 @@ class Exchange:
         self._status, self._headers = status, headers
         return self._write
 
-    def _send_answer(self, response: Iterable[bytes]) -> None:
+    def _send_response(self, response: Iterable[bytes]) -> None:
         part = getattr(response, "file_slice", response)
         if isinstance(part, FileSlice):
             self._send_file(part)
@@ -242,7 +242,7 @@ class Exchange:
         declared: int | None = None
         for name, value in self._headers:
             lowered = name.lower()
-            if lowered not in OUR_HEADERS:
+            if lowered not in SERVER_HEADERS:
                 line = f"{name}: {value}"
                 if line.isprintable() or not _breaks_line(line):
                     lines.append(line)
@@ -293,7 +293,7 @@ class Exchange:
         left_bytes = request.content_length - request.body_bytes
         return left_bytes > self._client.limits.drain_bytes_max
 
-    def _answer_failure(self) -> None:
+    def _send_internal_error(self) -> None:
         self._keeps_alive = False
         if self._is_head_sent:
             return

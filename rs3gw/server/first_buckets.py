@@ -18,7 +18,7 @@ RETRY_SECONDS = 0.5
 # A node that joins a large region copies its index first.
 WAIT_SECONDS_MAX = 3600.0
 # A web process that replaces another one must not bring back a bucket that was deleted since.
-_is_done = shared_state.numbers()
+_is_done = shared_state.shared_integers()
 
 
 def check() -> None:
@@ -28,17 +28,17 @@ def check() -> None:
             raise SettingError("RS3GW_INIT_BUCKETS", name, problem)
 
 
-def make_in_region() -> None:
+def create_in_background() -> None:
     """Create the buckets in the background, because a cluster node cannot write at once."""
     if settings.RS3GW_INIT_BUCKETS and settings.RS3GW_CLUSTER_ENABLED and not _is_done[0]:
-        threading.Thread(target=make, name="first-buckets", daemon=True).start()
+        threading.Thread(target=create_missing, name="first-buckets", daemon=True).start()
 
 
-def make() -> None:
+def create_missing() -> None:
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     for name in settings.RS3GW_INIT_BUCKETS:
         try:
-            while not _is_made(name):
+            while not _try_create(name):
                 if clock.monotonic() > deadline or stopping.is_stopping():
                     logger.warning("bucket %s was not created; the next start tries again", name)
                     break
@@ -50,7 +50,7 @@ def make() -> None:
     _is_done[0] = True
 
 
-def _is_made(name: str) -> bool:
+def _try_create(name: str) -> bool:
     """Create a bucket unless it exists; return False if the node cannot write yet."""
     try:
         bucket_writes.create_bucket(name=name)

@@ -67,7 +67,7 @@ def prepare() -> FirstStart:
     migrating.ensure_tables()
     node = identity.ensure()
     clock_shards.init_clock()
-    unconfirmed_start.notice()
+    unconfirmed_start.detect_restore_or_copy()
     admin_user, admin_password = _ensure_admin()
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if _has_access_key():
@@ -112,7 +112,7 @@ def _ensure_admin() -> tuple[str, str]:
     users = get_user_model().objects
     generated = ""
     # A node that has joined by token gets the admin users of its region.
-    has_people = users.exists() or join_grant.is_kept(settings.RS3GW_DATA_DIR)
+    has_people = users.exists() or join_grant.exists(settings.RS3GW_DATA_DIR)
     if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
         name, password = ADMIN_USER, (generated := secrets.token_urlsafe(12))
     if not name or not password:
@@ -176,7 +176,7 @@ def _keys_of_region() -> str:
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    if join_grant.is_kept(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
+    if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
         return f"The access keys of the region {region} work on this node too."
     first = min([config.advertise_addr, *seeds])
     if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
@@ -198,7 +198,7 @@ def check(*, has_tables: bool = False) -> None:
         UnusableDatabase: A node cannot run on this database.
     """
     database_checks.check()
-    database_checks.warn()
+    database_checks.log_warnings()
     identity.load()
     if not has_tables:
         migrating.check()

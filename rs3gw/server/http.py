@@ -37,7 +37,7 @@ BUSY = (
 )
 
 
-def _nothing() -> None:
+def _noop() -> None:
     return
 
 
@@ -61,7 +61,7 @@ class ListenerConfig:
     certificate: Encryption | None = None
     admission: Admission | None = None
     processes: int = 1
-    on_thread_end: Callable[[], None] = _nothing
+    on_thread_end: Callable[[], None] = _noop
 
 
 class Listener(ListenerState):
@@ -74,12 +74,12 @@ class Listener(ListenerState):
         self._socket = socket.create_server(address, family=family, backlog=BACKLOG)
         self._socket.setblocking(False)
         self.port: int = self._socket.getsockname()[1]
-        self._open_counts = shared_state.numbers(config.processes)
+        self._open_counts = shared_state.shared_integers(config.processes)
         # As of each process's last sweep.
-        self._idle_counts = shared_state.numbers(config.processes)
+        self._idle_counts = shared_state.shared_integers(config.processes)
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
-        self._accepted = shared_state.numbers()
+        self._accepted = shared_state.shared_integers()
         self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
         # In the order in which they were parked.
@@ -177,13 +177,13 @@ class Listener(ListenerState):
     def _select(self) -> None:
         with selectors.DefaultSelector() as selector:
             selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
-            selector.register(self._wake_out, selectors.EVENT_READ, self._take_back)
+            selector.register(self._wake_out, selectors.EVENT_READ, self._collect_served)
             sweep_at = clock.monotonic() + self._sweep_seconds
             while not self._stopping.is_set():
                 wake_at = self._yielded[0] if self._yielded else sweep_at
                 self._poll_once(selector, max(0.0, wake_at - clock.monotonic()))
                 if self._yielded and clock.monotonic() >= self._yielded[0]:
-                    self._listen_again(selector)
+                    self._resume_accepting(selector)
                 if clock.monotonic() >= sweep_at:
                     self._sweep(selector)
                     sweep_at = clock.monotonic() + self._sweep_seconds
@@ -238,7 +238,7 @@ class Listener(ListenerState):
             selector.unregister(self._socket)
             self._yielded = clock.monotonic() + YIELD_SECONDS, self._accepted[0]
 
-    def _listen_again(self, selector: selectors.BaseSelector) -> None:
+    def _resume_accepting(self, selector: selectors.BaseSelector) -> None:
         assert self._yielded is not None
         if self._yielded[1] == self._accepted[0]:
             # The other process is dead, frozen or too busy.
@@ -310,7 +310,7 @@ class Listener(ListenerState):
         else:
             connection.close()
 
-    def _take_back(self, selector: selectors.BaseSelector) -> None:
+    def _collect_served(self, selector: selectors.BaseSelector) -> None:
         """Take back the connections that the threads have served."""
         self._wake_out.recv(4096)
         while not self._served.empty():

@@ -80,7 +80,7 @@ class Outcome:
     lost: int = 0
     lost_rows: list[str] = field(default_factory=list)
 
-    def lose(self, row: str) -> None:
+    def record_lost(self, row: str) -> None:
         """Record a row that cannot be decrypted."""
         self.lost += 1
         if self.lost <= LOST_MAX:
@@ -95,9 +95,9 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
     """
     outcome = Outcome()
     try:
-        join_grant.renew(settings.RS3GW_DATA_DIR)
+        join_grant.reseal(settings.RS3GW_DATA_DIR)
     except SealError:
-        outcome.lose(join_grant.FILE_NAME)
+        outcome.record_lost(join_grant.FILE_NAME)
     shared = {} if settings.RS3GW_CLUSTER_SECRET else SHARED_SECRETS
     for column, purposes in {**NODE_SECRETS, **dict.fromkeys(SHARED_COLUMNS, shared)}.items():
         rows_read = 0
@@ -113,7 +113,7 @@ def find_lost() -> list[str]:
     outcome = Outcome()
     for column, purposes in NODE_SECRETS.items():
         rows = _rows(column).order_by("pk")[:CHECKED_ROWS_MAX]
-        _renewed(column, purposes, rows, outcome)
+        _resealed_rows(column, purposes, rows, outcome)
     return outcome.lost_rows
 
 
@@ -168,7 +168,7 @@ def _reseal_rows(
     column: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
 ) -> None:
     statement = _update_statement(column)
-    while changes := _renewed(column, purposes, rows, outcome):
+    while changes := _resealed_rows(column, purposes, rows, outcome):
         missed = []
         with transaction.atomic(), connection.cursor() as cursor:
             for pk, text, renewed in changes:
@@ -189,11 +189,11 @@ def _replace_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> 
     try:
         return row_checks.exchange_headers(row_id, text, renewed)
     except EntryDamaged:
-        outcome.lose(f"{INDEX} {row_id}")
+        outcome.record_lost(f"{INDEX} {row_id}")
         return True
 
 
-def _renewed(
+def _resealed_rows(
     column: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
 ) -> list[tuple[Any, str, str]]:
     """Return those rows that are to be changed, with their new texts."""
@@ -204,26 +204,26 @@ def _renewed(
             continue
         value = text if is_plain else json.loads(text)
         try:
-            renewed = _renew(value, purposes)
+            renewed = _reseal_value(value, purposes)
         except SealError:
-            outcome.lose(f"{column} {pk}")
+            outcome.record_lost(f"{column} {pk}")
             continue
         if renewed != value:
             changes.append((pk, text, renewed if is_plain else json.dumps(renewed)))
     return changes
 
 
-def _renew(value: Any, purposes: Purposes, name: str = "") -> Any:
+def _reseal_value(value: Any, purposes: Purposes, name: str = "") -> Any:
     if isinstance(value, str) and name in purposes and value.startswith(secretbox.PREFIX):
-        return secretbox.renew(value, purpose=purposes[name])
+        return secretbox.reseal(value, purpose=purposes[name])
     if isinstance(value, list):
-        return [_renew(item, purposes, name) for item in value]
+        return [_reseal_value(item, purposes, name) for item in value]
     if not isinstance(value, dict):
         return value
     if {"key_id", "key"} <= value.keys():
-        key_id, key = keyring.renew(str(value["key_id"]), str(value["key"]))
+        key_id, key = keyring.rewrap(str(value["key_id"]), str(value["key"]))
         return {**value, "key_id": key_id, "key": key}
     return {
-        member: item if member in _CLIENT_FIELDS else _renew(item, purposes, member)
+        member: item if member in _CLIENT_FIELDS else _reseal_value(item, purposes, member)
         for member, item in value.items()
     }

@@ -25,7 +25,7 @@ FORCE_STOP = signal.SIGUSR1
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_STOP)
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
-_is_stopping = shared_state.numbers()
+_is_stopping = shared_state.shared_integers()
 
 
 def die_with_parent() -> None:
@@ -45,7 +45,7 @@ def fork() -> int:
     return child
 
 
-def accept_signals() -> None:
+def unblock_signals() -> None:
     """Unblock signals; a child calls this after it has set its handlers."""
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
 
@@ -114,7 +114,7 @@ class Supervisor:
                 child.run()
                 sys.exit()
             child.pipe = ours
-        accept_signals()
+        unblock_signals()
         theirs.close()
 
     def _wait(self, seconds: float | None) -> None:
@@ -123,7 +123,7 @@ class Supervisor:
         for child in self._children:
             if child.pipe is not None and child.pipe in ready:
                 try:
-                    shared_state.answer_call(child.pipe)
+                    shared_state.handle_call(child.pipe)
                 except (EOFError, OSError):
                     child.pipe = None
         for number in os.read(self._signals, 256) if self._signals in ready else b"":

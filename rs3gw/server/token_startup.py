@@ -74,7 +74,7 @@ def join(certificate: Certificate | None, report: Callable[[str], object]) -> No
 def wait_for_join() -> NoReturn:
     """Wait until the web process has joined, and restart; raise `NotJoined` after a timeout."""
     deadline = clock.monotonic() + WORKER_WAIT_SECONDS_MAX
-    while not join_grant.is_kept(settings.RS3GW_DATA_DIR):
+    while not join_grant.exists(settings.RS3GW_DATA_DIR):
         if clock.monotonic() > deadline:
             raise NotJoined
         clock.sleep(POLL_SECONDS)

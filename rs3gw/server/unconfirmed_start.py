@@ -16,9 +16,9 @@ from rs3gw.common.confirmation import Cause
 logger = logging.getLogger(__name__)
 
 
-def notice() -> None:
+def detect_restore_or_copy() -> None:
     """Mark this node as unconfirmed if there is a reason; call it before any task runs."""
-    data_location.notice_copy()
+    data_location.detect_copy()
     row, actor = member_table.own_row(), identity.load().actor
     if not confirmation.is_marked():
         if settings.RS3GW_STAY_UNCONFIRMED:
@@ -32,7 +32,7 @@ def notice() -> None:
 
 def prepare() -> None:
     """Prepare an unconfirmed node before it serves; its ports are not open yet."""
-    notice()
+    detect_restore_or_copy()
     row = member_table.own_row()
     former_address = "" if row is None else str(row.address)
     if confirmation.is_confirmed() and _is_original_at(former_address):
@@ -45,7 +45,7 @@ def prepare() -> None:
     address = mark.original_address or former_address
     confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     if _has_own_database():
-        confirming.take_own_writer_id()
+        confirming.renew_shared_writer_id()
     logger.warning(
         "this node is unconfirmed. %s %s %s",
         mark.reason,

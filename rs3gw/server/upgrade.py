@@ -22,7 +22,7 @@ from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.outages.simulator import simulate
 from rs3gw.common import clock
-from rs3gw.common.build_info import commit, release
+from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.server import migrating, upgrade_rules
@@ -40,8 +40,8 @@ def checks() -> list[Check]:
     """Return the checks to read before starting this release on this node's data."""
     if _is_new():
         text = "there is no data yet; the first start creates the tables"
-        return [*_settings(), _release(f"{release(VERSION, commit())}; {text}")]
-    return [*_settings(), *_data(), *_region()]
+        return [*_settings_checks(), _release_check(f"{format_release(VERSION, commit())}; {text}")]
+    return [*_settings_checks(), *_data_checks(), *_region_checks()]
 
 
 def _is_new() -> bool:
@@ -55,7 +55,7 @@ def _is_new() -> bool:
         return False
 
 
-def _settings() -> Iterator[Check]:
+def _settings_checks() -> Iterator[Check]:
     for message in run_checks():
         if not message.is_silenced():
             verdict = Verdict.FAILED if message.is_serious() else Verdict.WARNING
@@ -68,39 +68,39 @@ def _settings() -> Iterator[Check]:
             )
 
 
-def _data() -> list[Check]:
+def _data_checks() -> list[Check]:
     try:
         pending = migrating.pending()
     except migrating.TablesNewer as error:
-        return [_release(error.message, Verdict.FAILED)]
+        return [_release_check(error.message, Verdict.FAILED)]
     except DatabaseError as error:
         advice = "Start the database, or correct RS3GW_DATABASE_URL."
-        return [_release(f"the database does not answer: {error}", Verdict.FAILED, advice)]
-    rows = {migration: _rows(migration) for migration in pending}
-    migrations = [_migration(migration, count) for migration, count in rows.items()]
+        return [_release_check(f"the database does not answer: {error}", Verdict.FAILED, advice)]
+    rows = {migration: _affected_rows(migration) for migration in pending}
+    migrations = [_migration_check(migration, count) for migration, count in rows.items()]
     return [
-        _release(_releases(pending)),
+        _release_check(_describe_releases(pending)),
         *migrations,
-        _disk(sum(rows.values())),
+        _disk_check(sum(rows.values())),
         *upgrade_rules.checks(),
     ]
 
 
-def _release(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Check:
+def _release_check(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Check:
     return Check(name="release", title="Release", verdict=verdict, found=found, advice=advice)
 
 
-def _releases(pending: list[Migration]) -> str:
+def _describe_releases(pending: list[Migration]) -> str:
     """Describe which release wrote the data; only cluster members record it."""
     changed = MigrationRecorder.Migration.objects.latest("applied").applied
     before = f"the tables were last migrated on {changed:%Y-%m-%d}"
     for version, labels in Node.objects.filter(is_self=True).values_list("version", "metadata"):
-        before = f"the data is from {release(version, labels.get(LABEL_COMMIT, ''))}"
+        before = f"the data is from {format_release(version, labels.get(LABEL_COMMIT, ''))}"
     change = f"{len(pending)} migrations will run" if pending else "no migration is needed"
-    return f"{release(VERSION, commit())}; {before}, {change}"
+    return f"{format_release(VERSION, commit())}; {before}, {change}"
 
 
-def _migration(migration: Migration, rows: int) -> Check:
+def _migration_check(migration: Migration, rows: int) -> Check:
     """Describe a migration and estimate its downtime."""
     steps = "; ".join(map(_describe, migration.operations))
     time = f" ({rows} rows, at most {format_duration(rows / ROWS_PER_SECOND)})" if rows else ""
@@ -114,7 +114,7 @@ def _describe(operation: Operation) -> str:
     return operation.describe()
 
 
-def _rows(migration: Migration) -> int:
+def _affected_rows(migration: Migration) -> int:
     """Return how many rows a migration may rewrite."""
     label = migration.app_label
     affected = {t for t in connection.introspection.table_names() if t.startswith(f"{label}_")}
@@ -122,16 +122,16 @@ def _rows(migration: Migration) -> int:
     if not any(isinstance(change, RunPython | RunSQL) for change in changes):
         names = {getattr(change, "model_name", getattr(change, "name", "")) for change in changes}
         affected &= {f"{label}_{name}".lower() for name in names}
-    return sum(map(_count, affected))
+    return sum(map(_count_rows, affected))
 
 
-def _count(table: str) -> int:
+def _count_rows(table: str) -> int:
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT COUNT(*) FROM {connection.ops.quote_name(table)}")  # noqa: S608
         return int(cursor.fetchone()[0])
 
 
-def _disk(rows: int) -> Check:
+def _disk_check(rows: int) -> Check:
     free = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
     needed = FREE_BYTES_MIN + rows * ROW_BYTES
     is_enough = free >= needed
@@ -144,36 +144,36 @@ def _disk(rows: int) -> Check:
     )
 
 
-def _region() -> Iterator[Check]:
+def _region_checks() -> Iterator[Check]:
     """Check that the other nodes are compatible, and can work without this node now."""
     if not settings.RS3GW_CLUSTER_ENABLED:
         return
     try:
         peers = selectors.peers()
-        yield from map(_compatibility, peers)
+        yield from map(_compatibility_check, peers)
         silence = clock.utcnow() - max((peer.last_seen for peer in peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
-            yield _unknown(
+            yield _unknown_absence_check(
                 f"the last heartbeat came {format_duration(silence.total_seconds())} ago"
             )
         elif peers:
-            yield _downtime(peers)
+            yield _downtime_check(peers)
     except IdentityError as error:
-        yield _unknown(error.message)
+        yield _unknown_absence_check(error.message)
     except DatabaseError:
-        yield _unknown("this release cannot read the older tables")
+        yield _unknown_absence_check("this release cannot read the older tables")
 
 
-def _absence(verdict: Verdict, found: str, **texts: str) -> Check:
+def _absence_check(verdict: Verdict, found: str, **texts: str) -> Check:
     return Check(name="absence", title="Without this node", verdict=verdict, found=found, **texts)
 
 
-def _unknown(why: str) -> Check:
+def _unknown_absence_check(why: str) -> Check:
     advice = "Ask a running node: rs3gw cluster_status, and rs3gw outage."
-    return _absence(Verdict.WARNING, f"not known: {why}", advice=advice)
+    return _absence_check(Verdict.WARNING, f"not known: {why}", advice=advice)
 
 
-def _compatibility(peer: NodeInfo) -> Check:
+def _compatibility_check(peer: NodeInfo) -> Check:
     """Check that this release and a peer's have a protocol version in common."""
     is_compatible = bool(protocol_versions.agreed(peer.protocol))
     first = peer.node_id if protocol_versions.is_older(peer.protocol) else "this node"
@@ -181,17 +181,17 @@ def _compatibility(peer: NodeInfo) -> Check:
         name="peer",
         title=f"Release of {peer.node_id}",
         verdict=Verdict.OK if is_compatible else Verdict.FAILED,
-        found=release(peer.version, peer.commit),
+        found=format_release(peer.version, peer.commit),
         meaning="" if is_compatible else f"{VERSION} cannot replicate with that release.",
         advice="" if is_compatible else f"Upgrade {first} to a release between the two first.",
     )
 
 
-def _downtime(peers: list[NodeInfo]) -> Check:
+def _downtime_check(peers: list[NodeInfo]) -> Check:
     """Check what would be unavailable while this node restarts."""
     down = [peer for peer in peers if not peer.is_routable]
     if down:
-        return _absence(
+        return _absence_check(
             Verdict.FAILED,
             "; ".join(f"{peer.node_id} is {peer.state_label} as well" for peer in down),
             meaning=" ".join(peer.waits_because for peer in down).strip(),
@@ -208,5 +208,5 @@ def _downtime(peers: list[NodeInfo]) -> Check:
         )
     if effects:
         meaning = "That ends when this node is back."
-        return _absence(Verdict.WARNING, "; ".join(effects), meaning=meaning)
-    return _absence(Verdict.OK, "the other nodes serve all requests")
+        return _absence_check(Verdict.WARNING, "; ".join(effects), meaning=meaning)
+    return _absence_check(Verdict.OK, "the other nodes serve all requests")

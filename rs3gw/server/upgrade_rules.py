@@ -41,7 +41,7 @@ def checks() -> list[Check]:
     except DatabaseError:
         # The tables of release 0.1 lack columns that the history of a bucket's name needs.
         rules, granted = [], list(_routes_by_present_owner())
-    return [*_grants(granted), *_refused_rules(rules), *_name_conflicts()]
+    return [*_grant_checks(granted), *_refused_rule_checks(rules), *_name_conflict_checks()]
 
 
 def _routes_by_present_owner() -> Iterator[_Route]:
@@ -55,7 +55,7 @@ def _routes_by_present_owner() -> Iterator[_Route]:
             yield _Route(owners[bucket], region, name, bucket, destination or bucket)
 
 
-def _grants(granted: Sequence[_Route]) -> Iterator[Check]:
+def _grant_checks(granted: Sequence[_Route]) -> Iterator[Check]:
     by_grant: dict[tuple[str, str], list[str]] = {}
     for route in granted:
         text = f"{route.rule} ({route.bucket} to {route.target_bucket})"
@@ -72,7 +72,7 @@ def _grants(granted: Sequence[_Route]) -> Iterator[Check]:
         )
 
 
-def _refused_rules(rules: Sequence[EarlierRule]) -> Iterator[Check]:
+def _refused_rule_checks(rules: Sequence[EarlierRule]) -> Iterator[Check]:
     for rule in rules:
         if rule.status is BucketStatus.OTHER_OWNER:
             yield Check(
@@ -96,7 +96,7 @@ def _refused_rules(rules: Sequence[EarlierRule]) -> Iterator[Check]:
             )
 
 
-def _name_conflicts() -> Iterator[Check]:
+def _name_conflict_checks() -> Iterator[Check]:
     """Find buckets of this region whose name a bucket from another region had too."""
     own = settings.RS3GW_REGION
     rows = Bucket.objects.values("name", "owner", "region")

@@ -120,9 +120,9 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     status_socket.serve()
     process_metrics.start_reporting(number)
     if number == 0:
-        first_buckets.make_in_region()
+        first_buckets.create_in_background()
     server.start(number)
-    supervisor.accept_signals()
+    supervisor.unblock_signals()
     affinity = Affinity(number)
     while not signals.asked.wait(affinity.INTERVAL_SECONDS):
         if settings.RS3GW_HOME_CORE:
@@ -130,12 +130,14 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     if not supervisor.is_node_stopping():
         clock.sleep(SIGNAL_SECONDS_MAX)
     if supervisor.is_node_stopping():
-        retire(server, signals, notifies_peers=number == 0)
+        drain_and_stop(server, signals, notifies_peers=number == 0)
     else:
         server.stop(FINISH_SECONDS_MAX, signals.forced)
 
 
-def retire(server: HttpServer, signals: StopSignals, *, notifies_peers: bool = True) -> None:
+def drain_and_stop(
+    server: HttpServer, signals: StopSignals, *, notifies_peers: bool = True
+) -> None:
     """Fail the readiness check, serve on until balancers and peers have noticed, then stop.
 
     A single node stops at once: no other node could serve its clients.

@@ -26,7 +26,7 @@ from rs3gw.common.database import (
     fetch_one,
     insert,
 )
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement
@@ -176,7 +176,7 @@ def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
                 mark = None
         sibling = Sibling(
             Stamp(actor, seq, stamp),
-            NOTHING_SEEN if context == "{}" else VectorClock.from_json(json.loads(context)),
+            EMPTY_CLOCK if context == "{}" else VectorClock.from_json(json.loads(context)),
             state == "tombstone",
             version_id,
             row_id=row_id,
@@ -358,7 +358,7 @@ def to_entry(row: Sequence[Any]) -> Entry:
         actor=row[4],
         seq=row[5],
         hlc=row[6],
-        context=NOTHING_SEEN if row[7] == "{}" else VectorClock.from_json(json.loads(row[7])),
+        context=EMPTY_CLOCK if row[7] == "{}" else VectorClock.from_json(json.loads(row[7])),
         is_tombstone=row[8] == "tombstone",
         is_delete_marker=row[8] == "marker",
         is_latest=bool(row[20]),

@@ -22,7 +22,7 @@ from django.db import OperationalError
 
 from rs3gw.common import clock
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
-from rs3gw.common.connection_errors import reason_of
+from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import code_of, is_absent, status_of
@@ -335,7 +335,7 @@ class S3Endpoint:
         except ClientError as error:
             raise self._failure(str(error), is_refused=300 <= status_of(error) < 500) from None
         except (BotoCoreError, HTTPClientError, OSError) as error:
-            raise self._failure(reason_of(error)) from None
+            raise self._failure(failure_reason(error)) from None
 
     def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreDown:
         """Return the error for clients; operators read the reason in the log."""

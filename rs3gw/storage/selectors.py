@@ -96,7 +96,7 @@ def _bucket_values(row: database.Row) -> Mapping[str, Any]:
     """Return the fields of a row; SQLite keeps UUIDs, dates and JSON as text."""
     values = dict(zip(_BUCKET_FIELDS, row, strict=True))
     values["incarnation"] = UUID(str(values["incarnation"]))
-    values["created_at"] = database.moment(values["created_at"])
+    values["created_at"] = database.to_datetime(values["created_at"])
     if isinstance(values["delete_context"], str):
         values["delete_context"] = json.loads(values["delete_context"])
     return values

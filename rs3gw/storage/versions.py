@@ -12,7 +12,7 @@ from django.db.models import F
 
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.database import execute_many
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import commit, conflict_strategies, conflicts, rows, version_attributes
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
@@ -81,7 +81,7 @@ def write_entry(
     """
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    context = key_context(siblings) if siblings else NOTHING_SEEN
+    context = key_context(siblings) if siblings else EMPTY_CLOCK
     entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
     entry.context = context.merge(seen) if seen else context
     entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))

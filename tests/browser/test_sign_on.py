@@ -5,7 +5,7 @@ import re
 import pytest
 from django.contrib.auth.models import User
 
-from rs3gw.django_settings import single_sign_on
+from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
 from tests.servers import SignOnServer
@@ -21,7 +21,7 @@ def provider(settings):
     settings.RS3GW_OIDC_NAME = "Example"
     settings.RS3GW_OIDC_ROLES = {"storage": Role.OPERATOR}
     settings.SESSION_COOKIE_SAMESITE = "Lax"
-    settings.SOCIALACCOUNT_PROVIDERS = single_sign_on(
+    settings.SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
         issuer=server.url, client_id="rs3gw", secret="a secret of the tests", name="Example"
     )
     yield server

@@ -12,7 +12,7 @@ from cluster import authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
 from rs3gw.common import clock, typed_fields
-from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.typed_arguments import Number
 
 DAYS = 365
@@ -42,7 +42,7 @@ class Command(ReportCommand):
             if name == "issue":
                 _add_issue(action)
             if name == "show":
-                add_json(action)
+                add_json_option(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:

@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster.services import secret_rotation
 from cluster.services.secret_rotation import MemberUse, Progress
-from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json_option, table
 
 AUTHOR = "rs3gw cluster_secret"
 COLUMNS = ("NODE", "HAS NEW SECRET", "SIGNS WITH")
@@ -21,7 +21,9 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         actions.add_parser("rotate", help="create a new secret; all members switch to it")
-        add_json(actions.add_parser("status", help="show which member signs with which secret"))
+        add_json_option(
+            actions.add_parser("status", help="show which member signs with which secret")
+        )
         actions.add_parser("export", help="print the secrets, encrypted, for a node that was down")
         actions.add_parser("take", help="import the output of `export` on that node")
 

@@ -7,7 +7,7 @@ from cluster import selectors
 from cluster.core import region_wide_settings
 from cluster.core.node import NodeInfo
 from rs3gw.common import clock
-from rs3gw.common.build_info import release
+from rs3gw.common.build_info import format_release
 from rs3gw.common.management_command import ReportCommand, table
 from rs3gw.common.units import format_duration
 
@@ -52,5 +52,5 @@ def _cells(node: NodeInfo) -> tuple[str, ...]:
     silence = max(0.0, (clock.utcnow() - node.last_seen).total_seconds())
     seen = "this node" if node.is_self else f"{format_duration(silence)} ago"
     member = "yes" if node.is_member else "no"
-    built = release(node.version, node.commit)
+    built = format_release(node.version, node.commit)
     return node.node_id, node.state_label, member, node.address, built, seen

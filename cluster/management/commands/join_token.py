@@ -5,7 +5,7 @@ from typing import Any
 
 from cluster.models import JoinToken
 from cluster.services import join_tokens
-from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SETTING_SECONDS
 
@@ -31,8 +31,8 @@ class Command(ReportCommand):
         create.add_argument(
             "--approved", action="store_true", help="let the node join without approval"
         )
-        add_json(create)
-        add_json(actions.add_parser("list", help="show the tokens and the waiting nodes"))
+        add_json_option(create)
+        add_json_option(actions.add_parser("list", help="show the tokens and the waiting nodes"))
         for name, help_text in (
             ("approve", "approve the node that asked to join with a token"),
             ("refuse", "refuse the node that asked to join with a token"),

@@ -215,8 +215,10 @@ def log_batch(
     if not events:
         return
     if spans.exporter() is not None:
-        spans.of_batch(f"changes {message}", [event.event_id for event in events], started, details)
-    if not request_log.has_changes() or not logger.isEnabledFor(logging.INFO):
+        spans.export_batch(
+            f"changes {message}", [event.event_id for event in events], started, details
+        )
+    if not request_log.logs_changes() or not logger.isEnabledFor(logging.INFO):
         return
     details["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)
     for names in _names_by_line(events):

@@ -131,7 +131,7 @@ def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> li
 
 
 def _is_within(moment: object, start: datetime, end: datetime) -> bool:
-    return moment is not None and start < database.moment(moment) <= end
+    return moment is not None and start < database.to_datetime(moment) <= end
 
 
 def is_anything_waiting() -> bool:
@@ -200,7 +200,7 @@ def log_end_and_lease(lane: Lane) -> tuple[int, bool]:
     """Return the last position of a lane's shard, and whether the lane runs under this lease."""
     row = database.fetch_one(_LOG_END_AND_LEASE, (lane.pk, lane.lease_token, lane.shard))
     position, lease_until = row or (0, None)
-    return position, lease_until is not None and database.moment(lease_until) > clock.utcnow()
+    return position, lease_until is not None and database.to_datetime(lease_until) > clock.utcnow()
 
 
 def release(lane: Lane, **fields: object) -> None:

@@ -33,7 +33,7 @@ class LogFilter:
     def is_bounded(self) -> bool:
         """Return whether only the newest part of the log is searched."""
         if self.key:
-            return bool(request_ids.end_of_event_id(self.key))
+            return bool(request_ids.event_id_suffix(self.key))
         return bool(self.bucket or self.kind or self.node)
 
 
@@ -81,7 +81,7 @@ def _filtered_events(wanted: LogFilter) -> QuerySet[ReplicationEventRecord]:
         "origin_node": wanted.node,
     }
     given = {name: value for name, value in given.items() if value}
-    event_id_end = request_ids.end_of_event_id(wanted.key)
+    event_id_end = request_ids.event_id_suffix(wanted.key)
     if event_id_end:
         rows = rows.filter(Q(key=given.pop("key")) | Q(event_id__endswith=event_id_end))
     if wanted.is_bounded:

@@ -82,7 +82,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
         return bucket, event
 
     bucket, event = commit.run(change)
-    audit_trail.note("bucket", name, None, {"owner": owner})
+    audit_trail.record_change("bucket", name, None, {"owner": owner})
     write_modes.replicate_and_wait(event, shard=shard)
     return bucket
 
@@ -118,7 +118,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
         return event
 
     event = commit.run(change)
-    audit_trail.note("bucket", bucket.name, {"owner": bucket.owner}, None)
+    audit_trail.record_change("bucket", bucket.name, {"owner": bucket.owner}, None)
     write_modes.replicate_and_wait(event, shard=shard, mode=mode)
 
 

@@ -173,7 +173,7 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
 def _fetch_upload_row(upload_id: str) -> MultipartUpload:
     if uploads.find_ended(upload_id) is not None:
         raise NoSuchUpload
-    home = ids.upload_home(upload_id)
+    home = ids.node_of_upload(upload_id)
     others = _other_members()
     if not home or not others:
         raise NoSuchUpload
@@ -325,7 +325,7 @@ def delete_stale_uploads() -> None:
     uploads.forget_ended(before=now - ENDED_RETENTION)
     by_id = {node.node_id: node for node in _other_members()}
     for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
-        home = by_id.get(ids.upload_home(upload.upload_id))
+        home = by_id.get(ids.node_of_upload(upload.upload_id))
         # This runs once a minute and asks for each upload once an hour.
         if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
             continue

@@ -420,7 +420,7 @@ def _write_and_replicate(
 
     if mode == ReplicationMode.ASYNCHRONOUS:
         stored, event = commit.run(change, then=worker_wakeup.notify_callback(shard))
-        request_ids.note_write(event.actor, event.seq)
+        request_ids.record_write(event.actor, event.seq)
         return stored
     with quorum_reads.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change)

@@ -127,7 +127,7 @@ def replicate_and_wait(
             deliver it.
     """
     mode = mode or default_write_mode()
-    request_ids.note_write(event.actor, event.seq)
+    request_ids.record_write(event.actor, event.seq)
     waits = mode != ReplicationMode.ASYNCHRONOUS
     if not waits or not cluster_selectors.registered_peers():
         notifier.notify(shard)
@@ -146,7 +146,7 @@ def replicate_and_wait(
         if again is None:
             write.accept_newer()
         else:
-            request_ids.note_write(again.actor, again.seq)
+            request_ids.record_write(again.actor, again.seq)
             write = push(again, mode, inline=inline, former_dots=write.dots)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk

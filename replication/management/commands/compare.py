@@ -12,7 +12,7 @@ from replication.management.commands.jobs import as_json, wait_for_job
 from replication.models import Comparison, CopyJob, CopyKind, JobState
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, table
 
 COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
 
@@ -33,7 +33,7 @@ class Command(ReportCommand):
             "--repair", action="store_true", help="copy what is missing to each side"
         )
         parser.add_argument("--dry-run", action="store_true", help="repair nothing (default)")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["repair"] and options["dry_run"]:

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 from replication.regions.failover import drills, report_exchange
 from replication.regions.failover.drills import Drill
 from rs3gw.common import clock, typed_values
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, table
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
 
@@ -50,7 +50,7 @@ class Command(ReportCommand):
                 default=0,
                 help="for schedule: a drill fails if it exceeds this target, such as 5m",
             )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         action, value, other = options["action"], options["value"], options["other_region"]

@@ -16,7 +16,7 @@ from replication.regions.failover.core import (
     Decision,
 )
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, confirm, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, confirm, table
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes, format_duration
@@ -52,7 +52,7 @@ class Command(ReportCommand):
             help="longest time to hold writes",
         )
         parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         other, action = report_exchange.partner(options["other_region"]), options["action"]

@@ -12,7 +12,13 @@ from replication.regions.connections.region_writes import S3Options, save_s3_reg
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in, table
+from rs3gw.common.management_command import (
+    AUTHOR,
+    ReportCommand,
+    add_json_option,
+    read_secret,
+    table,
+)
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SETTING_RATE
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -70,9 +76,9 @@ class Command(ReportCommand):
             step.add_argument(
                 "--wait", action="store_true", help="wait until the import ends or is paused"
             )
-            add_json(step)
+            add_json_option(step)
         for action in (start, status):
-            add_json(action)
+            add_json_option(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
@@ -98,7 +104,7 @@ class Command(ReportCommand):
                 )
             keys = S3Options(
                 access_key=options["access_key"],
-                secret_key=secret_in(options["secret_key_file"]),
+                secret_key=read_secret(options["secret_key_file"]),
                 signing_region=options["signing_region"],
                 addressing=options["addressing"],
                 creates_buckets=False,

@@ -6,7 +6,7 @@ from typing import Any
 
 from replication.regions.outages.core.outage_effects import Outage, RegionOutage
 from replication.regions.outages.simulator import simulate
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import MINUTES
 from rs3gw.common.units import format_bytes, format_duration
@@ -28,7 +28,7 @@ class Command(ReportCommand):
             default=60.0,
             help="how long the regions are unreachable",
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         result = simulate(

@@ -12,7 +12,7 @@ from replication.log.core.body_placement import Load, Plan
 from replication.models import JobKind
 from replication.repair.healing import body_health, healing_jobs
 from replication.repair.healing.body_health import Preview
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.units import format_bytes
 
 
@@ -29,7 +29,7 @@ class Command(ReportCommand):
         change.add_argument(
             "--weight", metavar="NODE=WEIGHT", help="preview as if a node had this weight"
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         is_hypothetical = bool(options["leaving"] or options["weight"])

@@ -5,7 +5,7 @@ from typing import Any
 
 from replication.regions.connections import pairing
 from replication.regions.connections.pairing import EXPIRES_SECONDS
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import HOURS
 
@@ -23,7 +23,7 @@ class Command(ReportCommand):
         parser.add_argument(
             "--expires-hours", type=Number(HOURS, is_whole=False), default=EXPIRES_SECONDS / 3600
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["token"] is None:
@@ -34,6 +34,6 @@ class Command(ReportCommand):
                 self.stderr.write("Give it to `rs3gw region_pair` in the other region.")
             return
         given = options["token"]
-        region = pairing.join_region(secret_in(given) if given == "-" else given, author=AUTHOR)
+        region = pairing.join_region(read_secret(given) if given == "-" else given, author=AUTHOR)
         line = f"Paired with {region.name} at {', '.join(region.endpoints)}."
         self.show({"region": region.name, "endpoints": region.endpoints}, [line])

@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 from replication.models import ReplicationRegion
 from replication.regions.connections.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option
 
 
 class Command(ReportCommand):
@@ -20,7 +20,7 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("name", help="the region's name")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         region = ReplicationRegion.objects.filter(name=options["name"]).first()

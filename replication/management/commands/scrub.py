@@ -11,7 +11,7 @@ from replication.jobs.turns import Turn
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import healing_jobs, scrub
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.units import format_bytes
 
 JSON_FIELDS = [
@@ -45,7 +45,7 @@ class Command(ReportCommand):
                 "objects can be written again; each entry is kept in quarantine"
             ),
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["give_up_entries"]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from replication.regions.tracing.key_trace import TraceQuery, trace
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 
 
 class Command(ReportCommand):
@@ -15,7 +15,7 @@ class Command(ReportCommand):
         parser.add_argument("bucket")
         parser.add_argument("key")
         parser.add_argument("--version-id", help="this version, not the newest")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         question = TraceQuery(

@@ -13,7 +13,7 @@ from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions.rules.rule_preview import Preview, preview
 from rs3gw.common.json_text import read_json
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import RATE, with_numbers
 from rs3gw.common.units import format_bytes, format_duration
@@ -27,7 +27,7 @@ class Command(ReportCommand):
         parser.add_argument("region")
         parser.add_argument("--filter", default="{}", help='such as {"prefix": "logs/"}')
         parser.add_argument("--limit", type=Number(RATE), default=0, help="such as 10MB/s")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if not ReplicationRegion.objects.filter(name=options["region"]).exists():

@@ -27,7 +27,7 @@ from replication.regions.core.copy_comparison import (
 )
 from replication.regions.gate import destination_buckets, protection
 from rs3gw.common import clock
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
 from rs3gw.storage.core.objects import Entry
@@ -94,7 +94,7 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
     covered = [item for item in items if not page.until or item.key <= page.until]
     # Versions return as stand-ins, which older members rule out.
     refills = span.refills and not cluster_selectors.nodes_without(stand_ins.FEATURE)
-    deleted = NOTHING_SEEN if refills else _deleted_with_bucket(name, incarnation)
+    deleted = EMPTY_CLOCK if refills else _deleted_with_bucket(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
     lacking = set(missed) if bucket is None else _lacking(bucket, missed, asker)
     others = [
@@ -151,8 +151,8 @@ def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
     present = selectors.find_bucket(name)
     place = bucket_state.find_known_bucket(incarnation) if incarnation else None
     if place is None or present not in (None, place.bucket):
-        return NOTHING_SEEN
-    return NOTHING_SEEN if place.bucket.state == BucketState.LIVE else place.seen
+        return EMPTY_CLOCK
+    return EMPTY_CLOCK if place.bucket.state == BucketState.LIVE else place.seen
 
 
 def _written_by(asker: _Asker, page: Page, span: Span) -> Iterator[tuple[Item, Entry]]:

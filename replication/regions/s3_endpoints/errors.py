@@ -22,7 +22,7 @@ from replication.log.core.batch_results import UNFINISHED_CODE
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
 from replication.log.sending.throttling import TransferInterrupted
-from rs3gw.common.connection_errors import reason_of
+from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of
 from rs3gw.storage.errors import BodyBroken, BodyMissing, BodySealed, EntryDamaged
@@ -129,7 +129,7 @@ def translated(address: str) -> Iterator[None]:
     except ClientError as error:
         raise classify(error, address) from None
     except SSLError as error:
-        reason = f"{address} cannot be trusted: {reason_of(error)}."
+        reason = f"{address} cannot be trusted: {failure_reason(error)}."
         raise DestinationRefused(reason, Outcome.UNTRUSTED) from None
     except ParamValidationError as error:
         raise EventRefused(str(error), Cause.NO_REQUEST) from None
@@ -137,11 +137,11 @@ def translated(address: str) -> Iterator[None]:
         cause = getattr(error, "kwargs", {}).get("error")
         if isinstance(cause, TransferInterrupted):
             raise cause from None
-        raise PeerUnreachable(f"{address} does not answer: {reason_of(error)}.") from None
+        raise PeerUnreachable(f"{address} does not answer: {failure_reason(error)}.") from None
     except SettingError as error:
         raise PeerUnreachable(error.message) from None
     except BotoCoreError as error:
-        raise DestinationRefused(f"{address}: {reason_of(error)}.", Outcome.FAILED) from None
+        raise DestinationRefused(f"{address}: {failure_reason(error)}.", Outcome.FAILED) from None
 
 
 # A retry may succeed after these errors.

@@ -29,7 +29,7 @@ WAIT_SECONDS = 0.5
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
-_asked_at_ms = shared_state.numbers()
+_asked_at_ms = shared_state.shared_integers()
 
 
 @dataclass(frozen=True, slots=True)

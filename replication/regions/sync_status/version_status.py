@@ -245,7 +245,7 @@ class _Reports:
         reports = self._all()
         if reports.get(disk) != report:
             _newest.update({disk: report})
-            shared_state.renew(_newest_version)
+            shared_state.bump_version(_newest_version)
         with self._lock:
             stored_at, stored = self._stored.get(disk, (float("-inf"), reports.get(disk, {})))
             now = clock.monotonic()
@@ -275,7 +275,7 @@ class _Reports:
 
 # Gossip reaches one web process, and clients ask any.
 _newest: dict[int, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
-_newest_version = shared_state.numbers()
+_newest_version = shared_state.shared_integers()
 _reports = process_state.resettable(_Reports())
 
 

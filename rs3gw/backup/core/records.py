@@ -34,7 +34,7 @@ class BackupError(Rs3gwError):
     code = "BackupRefused"
 
 
-class BackupBroken(Exception):
+class BackupDamaged(Exception):
     """A backup is damaged; the text says how."""
 
 
@@ -80,7 +80,7 @@ class Writer:
         self._digest = hashlib.sha256()
 
     def manifest(self, manifest: Mapping[str, Any]) -> bytes:
-        return self._record(MANIFEST, _dump({**manifest, "format": FORMAT}))
+        return self._record(MANIFEST, _dump_json({**manifest, "format": FORMAT}))
 
     def rows(self, table: str, columns: Sequence[str], rows: Sequence[str]) -> bytes:
         """Return a record of rows; each row is a JSON array already."""
@@ -107,7 +107,7 @@ class Writer:
 
     def end(self) -> bytes:
         sha256 = self._digest.hexdigest()
-        return self._record(END, _dump({"totals": self.totals.to_json(), "sha256": sha256}))
+        return self._record(END, _dump_json({"totals": self.totals.to_json(), "sha256": sha256}))
 
     def _record(self, kind: bytes, payload: bytes) -> bytes:
         assert len(payload) <= RECORD_BYTES_MAX
@@ -119,40 +119,42 @@ class Writer:
 def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     """Read a backup to its end, and check it. Its data is unverified until this returns.
 
-    Raises `BackupBroken` if it is damaged, cut off, or not a backup.
+    Raises `BackupDamaged` if it is damaged, cut off, or not a backup.
     """
     totals, digest = Totals(), hashlib.sha256()
-    records = _records(chunks, digest.update)
+    records = _split_records(chunks, digest.update)
     kind, payload = next(records, _NO_RECORD)
-    manifest = _object(payload) if kind == MANIFEST else {}
+    manifest = _parse_json_object(payload) if kind == MANIFEST else {}
     if manifest.get("format") != FORMAT:
-        raise BackupBroken("it has a format that this release does not know")
+        raise BackupDamaged("it has a format that this release does not know")
     consumer.on_manifest(manifest)
     before_end = digest.hexdigest()
     for kind, payload in records:
         if kind == END:
             summary = {"totals": totals.to_json(), "sha256": before_end}
-            if _object(payload) != summary or next(records, None) is not None:
-                raise BackupBroken("its contents do not match the totals at its end")
+            if _parse_json_object(payload) != summary or next(records, None) is not None:
+                raise BackupDamaged("its contents do not match the totals at its end")
             return totals
         if kind == ROWS:
-            totals.rows += _take_rows(payload, consumer)
+            totals.rows += _read_rows(payload, consumer)
         elif kind == BODY:
-            _take_body(payload, records, consumer, totals)
+            _read_body(payload, records, consumer, totals)
         else:
-            raise BackupBroken("it has a record in the wrong place")
+            raise BackupDamaged("it has a record in the wrong place")
         before_end = digest.hexdigest()
-    raise BackupBroken("it ends too early")
+    raise BackupDamaged("it ends too early")
 
 
-def _records(chunks: Iterable[bytes], add_to_digest: Callable[[bytes], None]) -> Iterator[Record]:
+def _split_records(
+    chunks: Iterable[bytes], add_to_digest: Callable[[bytes], None]
+) -> Iterator[Record]:
     buffer = bytearray()
     for chunk in chunks:
         buffer += chunk
         while len(buffer) >= _HEAD.size:
             kind, length = _HEAD.unpack_from(buffer)
             if length > RECORD_BYTES_MAX:
-                raise BackupBroken("a record exceeds the size limit")
+                raise BackupDamaged("a record exceeds the size limit")
             end = _HEAD.size + length
             if len(buffer) < end:
                 break
@@ -161,31 +163,31 @@ def _records(chunks: Iterable[bytes], add_to_digest: Callable[[bytes], None]) ->
             add_to_digest(record)
             yield kind, record[_HEAD.size :]
     if buffer:
-        raise BackupBroken("it ends in the middle of a record")
+        raise BackupDamaged("it ends in the middle of a record")
 
 
-def _take_rows(payload: bytes, consumer: Consumer) -> int:
+def _read_rows(payload: bytes, consumer: Consumer) -> int:
     try:
         if not 0 <= zstandard.frame_content_size(payload) <= 2 * RECORD_BYTES_MAX:
-            raise BackupBroken("a block of rows exceeds the size limit")
-        block = _object(zstandard.ZstdDecompressor().decompress(payload))
+            raise BackupDamaged("a block of rows exceeds the size limit")
+        block = _parse_json_object(zstandard.ZstdDecompressor().decompress(payload))
     except zstandard.ZstdError as error:
-        raise BackupBroken(f"its rows cannot be read: {error}") from None
+        raise BackupDamaged(f"its rows cannot be read: {error}") from None
     table, columns, rows = block.get("table"), block.get("columns"), block.get("rows")
     if not isinstance(columns, list) or not isinstance(rows, list):
-        raise BackupBroken("its rows are malformed")
+        raise BackupDamaged("its rows are malformed")
     if any(not isinstance(row, list) or len(row) != len(columns) for row in rows):
-        raise BackupBroken("it has rows that do not fit their columns")
+        raise BackupDamaged("it has rows that do not fit their columns")
     consumer.on_rows(str(table), columns, rows)
     return len(rows)
 
 
-def _take_body(
+def _read_body(
     payload: bytes, records: Iterator[Record], consumer: Consumer, totals: Totals
 ) -> None:
     sha256 = payload.decode("ascii", "replace")
     if not _SHA256.fullmatch(sha256):
-        raise BackupBroken(f"the body name {sha256[:80]!r} is not a SHA-256 hash")
+        raise BackupDamaged(f"the body name {sha256[:80]!r} is not a SHA-256 hash")
     size_bytes = 0
 
     def chunks() -> Iterator[bytes]:
@@ -198,11 +200,11 @@ def _take_body(
             yield data
             kind, data = next(records, _NO_RECORD)
         if kind != CLOSE:
-            raise BackupBroken(f"the body {sha256} is incomplete")
+            raise BackupDamaged(f"the body {sha256} is incomplete")
         if data != b"whole":
             raise _BodyDamaged
         if digest.hexdigest() != sha256:
-            raise BackupBroken(f"the body {sha256} does not match its hash")
+            raise BackupDamaged(f"the body {sha256} does not match its hash")
 
     try:
         consumer.on_body(sha256, chunks())
@@ -213,15 +215,15 @@ def _take_body(
         totals.body_bytes += size_bytes
 
 
-def _dump(value: Mapping[str, Any]) -> bytes:
+def _dump_json(value: Mapping[str, Any]) -> bytes:
     return json.dumps(value, sort_keys=True).encode()
 
 
-def _object(payload: bytes) -> dict[str, Any]:
+def _parse_json_object(payload: bytes) -> dict[str, Any]:
     try:
         value = json.loads(payload)
     except (ValueError, RecursionError):
         value = None
     if not isinstance(value, dict):
-        raise BackupBroken("a record cannot be read")
+        raise BackupDamaged("a record cannot be read")
     return value

@@ -50,7 +50,7 @@ class TaskStatus:
     last_error_at: datetime | None
 
 
-def of_this_node() -> list[TaskStatus]:
+def local_statuses() -> list[TaskStatus]:
     processes, now = status_socket.read_all(), clock.utcnow()
     is_confirmed = confirmation.is_confirmed()
     return [

@@ -35,7 +35,7 @@ _LINE = re.compile(r"([A-Za-z0-9._-]{1,64})\s*=\s*(\S+)")
 
 def wrap(data_key: bytes) -> tuple[str, str]:
     """Return the name of the first key, and `data_key` encrypted with it, in base64."""
-    given = _configured() or {CLUSTER_KEY: _derived()[0]}
+    given = _configured_keys() or {CLUSTER_KEY: _derived_keys()[0]}
     name, key = next(iter(given.items()))
     nonce = secrets.token_bytes(NONCE_BYTES)
     sealed = nonce + AESGCM(key).encrypt(nonce, data_key, name.encode())
@@ -48,20 +48,20 @@ def unwrap(name: str, wrapped: str) -> bytes:
     Raises:
         SealError: This node has no key of that name, or another one.
     """
-    keys = _named(name)
+    keys = _keys_named(name)
     if not keys:
         raise SealError(
             f"The object was encrypted with the key {name!r}, which this node does not have. Add "
             "it to RS3GW_KEYRING on every node."
         )
-    if data_key := _opened(keys, name, wrapped):
+    if data_key := _try_unwrap(keys, name, wrapped):
         return data_key
     raise SealError(
         f"The key {name!r} of this node is not the one that the object was encrypted with."
     )
 
 
-def renew(name: str, wrapped: str) -> tuple[str, str]:
+def rewrap(name: str, wrapped: str) -> tuple[str, str]:
     """Return what `wrap` returned, rewrapped if only a former RS3GW_SECRET_KEY decrypts it.
 
     Raises:
@@ -71,11 +71,11 @@ def renew(name: str, wrapped: str) -> tuple[str, str]:
         return name, wrapped
     data_key = unwrap(name, wrapped)
     former = [secretbox.derive_key(old, "keyring") for old in settings.SECRET_KEY_FALLBACKS]
-    lasting = [key for key in _named(name) if key not in former]
-    return (name, wrapped) if _opened(lasting, name, wrapped) else wrap(data_key)
+    lasting = [key for key in _keys_named(name) if key not in former]
+    return (name, wrapped) if _try_unwrap(lasting, name, wrapped) else wrap(data_key)
 
 
-def _opened(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
+def _try_unwrap(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
     """Decrypt a data key with one of these keys; return b"" if none fits."""
     try:
         raw = base64.b64decode(wrapped, validate=True)
@@ -93,7 +93,7 @@ def check() -> None:
     Raises:
         SettingError: It cannot be used.
     """
-    _configured()
+    _configured_keys()
     path = os.environ.get(FILE_SETTING, "")
     # Only a warning, because containers mount their secrets this way.
     if path and Path(path).stat().st_mode & stat.S_IROTH:
@@ -102,20 +102,20 @@ def check() -> None:
         )
 
 
-def _configured() -> Mapping[str, bytes]:
+def _configured_keys() -> Mapping[str, bytes]:
     return _parse(settings.RS3GW_KEYRING) if settings.RS3GW_KEYRING else {}
 
 
-def _derived() -> list[bytes]:
+def _derived_keys() -> list[bytes]:
     """Return the keys derived from this node's secrets, the current one first."""
     masters = filter(None, (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()))
     return [secretbox.derive_key(master, "keyring") for master in masters]
 
 
-def _named(name: str) -> list[bytes]:
+def _keys_named(name: str) -> list[bytes]:
     """Return the keys that may be meant by a name, best first."""
-    keys = [key for given, key in _configured().items() if given == name]
-    return [*keys, *_derived()] if name == CLUSTER_KEY else keys
+    keys = [key for given, key in _configured_keys().items() if given == name]
+    return [*keys, *_derived_keys()] if name == CLUSTER_KEY else keys
 
 
 @lru_cache(maxsize=4)
@@ -126,22 +126,22 @@ def _parse(text: str) -> Mapping[str, bytes]:
             continue
         match = _LINE.fullmatch(line.strip())
         if not match or match[1] in keys:
-            raise _unusable(f"line {number} is not `name = base64`, or repeats a key name")
-        keys[match[1]] = _key(number, match[2])
+            raise _keyring_error(f"line {number} is not `name = base64`, or repeats a key name")
+        keys[match[1]] = _parse_key(number, match[2])
     if not keys:
-        raise _unusable("it contains no key")
+        raise _keyring_error("it contains no key")
     return keys
 
 
-def _key(number: int, text: str) -> bytes:
+def _parse_key(number: int, text: str) -> bytes:
     try:
         key = base64.b64decode(text, validate=True)
     except ValueError:
         key = b""
     if len(key) != KEY_BYTES:
-        raise _unusable(f"the key in line {number} is not base64 of {KEY_BYTES} bytes")
+        raise _keyring_error(f"the key in line {number} is not base64 of {KEY_BYTES} bytes")
     return key
 
 
-def _unusable(reason: str) -> SettingError:
+def _keyring_error(reason: str) -> SettingError:
     return SettingError("RS3GW_KEYRING", "(hidden)", reason)

@@ -48,7 +48,7 @@ def node_secrets() -> Sequence[str]:
     return (settings.SECRET_KEY, *settings.SECRET_KEY_FALLBACKS)
 
 
-def renew(token: str, *, purpose: str) -> str:
+def reseal(token: str, *, purpose: str) -> str:
     """Seal a text again with the current RS3GW_SECRET_KEY, if a former one sealed it.
 
     Raises:

@@ -21,14 +21,14 @@ def default_web_processes(*, has_postgresql: bool) -> int:
         len(os.sched_getaffinity(0)),
         POSTGRESQL_PROCESSES_MAX if has_postgresql else PROCESSES_MAX,
     ]
-    if cpu := _group_limit("cpu.max"):
+    if cpu := _cgroup_limit("cpu.max"):
         limits.append(math.ceil(cpu[0] / cpu[1]))
-    if memory := _group_limit("memory.max"):
+    if memory := _cgroup_limit("memory.max"):
         limits.append(memory[0] // MEMORY_PER_PROCESS_BYTES)
     return max(1, min(limits))
 
 
-def _group_limit(name: str) -> list[int]:
+def _cgroup_limit(name: str) -> list[int]:
     try:
         group = Path("/proc/self/cgroup").read_text(encoding="ascii").partition("0::")[2].strip()
         return [int(word) for word in Path(f"/sys/fs/cgroup{group}/{name}").read_bytes().split()]

@@ -6,7 +6,7 @@ from rs3gw.common.environment import urls
 from rs3gw.common.errors import SettingError
 
 
-def database_of(
+def database_settings(
     url: str, *, connections_max: int, is_relaxed: bool = False, is_read_only: bool = False
 ) -> dict[str, object]:
     """Return Django's settings of a database.

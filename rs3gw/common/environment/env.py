@@ -16,14 +16,14 @@ from typing import Concatenate, ParamSpec, TypeVar
 
 from rs3gw.common import typed_fields, typed_values
 from rs3gw.common.errors import SettingError
-from rs3gw.common.text_files import MARK, text_of
+from rs3gw.common.text_files import BOM, decode_text
 
 # Variables of the remote command line.
 _CLIENT_VARIABLES = ("RS3GW_URL", "RS3GW_TOKEN")
 _KUBERNETES_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
 
-Asked = ParamSpec("Asked")
-Read = TypeVar("Read")
+Params = ParamSpec("Asked")
+Result = TypeVar("Read")
 Number = TypeVar("Number", int, float)
 
 
@@ -45,13 +45,13 @@ class Reading:
 
 
 _readings: dict[str, Reading] = {}
-_of_region: dict[str, str] = {}
+_region_values: dict[str, str] = {}
 
 
 def use_region_values(values: Mapping[str, str]) -> None:
     """Use the region's values for variables that are not set on this node."""
-    _of_region.clear()
-    _of_region.update(values)
+    _region_values.clear()
+    _region_values.update(values)
 
 
 def is_set(name: str) -> bool:
@@ -64,30 +64,32 @@ def readings() -> tuple[Reading, ...]:
     return tuple(_readings.values())
 
 
-def unknown() -> dict[str, str]:
+def unknown_variables() -> dict[str, str]:
     """Return variables that no setting reads, each with the likely name or ""."""
     known = {name + end for name in (*_readings, *_CLIENT_VARIABLES) for end in ("", "_FILE")}
     found = {
         name: get_close_matches(name, known, n=1, cutoff=0.8)
         for name, value in sorted(os.environ.items())
-        if name.startswith("RS3GW_") and name not in known and not _is_of_kubernetes(name, value)
+        if name.startswith("RS3GW_")
+        and name not in known
+        and not _is_kubernetes_variable(name, value)
     }
     return {name: likely[0] if likely else "" for name, likely in found.items()}
 
 
-def _is_of_kubernetes(name: str, value: str) -> bool:
+def _is_kubernetes_variable(name: str, value: str) -> bool:
     """Return whether Kubernetes has set a variable to announce a service."""
     return bool(_KUBERNETES_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
 
 
 def _recorded(
-    read: Callable[Concatenate[str, Asked], Read],
-) -> Callable[Concatenate[str, Asked], Read]:
+    read: Callable[Concatenate[str, Params], Result],
+) -> Callable[Concatenate[str, Params], Result]:
     """Make a helper record the value that it reads."""
     kind = read.__name__.removeprefix("env")
 
     @functools.wraps(read)
-    def record(name: str, /, *args: Asked.args, **kwargs: Asked.kwargs) -> Read:
+    def record(name: str, /, *args: Params.args, **kwargs: Params.kwargs) -> Result:
         value = read(name, *args, **kwargs)
         shown = bool(value) if kind == "secret" else value
         _readings[name] = Reading(name, kind, shown, _origin_of(name))
@@ -101,14 +103,14 @@ def _origin_of(name: str) -> str:
         return "file"
     if os.environ.get(name):
         return "environment"
-    return "region" if name in _of_region else "default"
+    return "region" if name in _region_values else "default"
 
 
-def with_marks(*names: str) -> list[str]:
+def secrets_with_bom(*names: str) -> list[str]:
     """Return secrets with the byte order marks of their files, as releases before 0.2 used them."""
     files = [Path(os.environ.get(f"{name}_FILE") or os.devnull) for name in names]
     marked = [file for file in files if file.read_bytes()[:3] == codecs.BOM_UTF8]
-    return [MARK + text_of(file.read_bytes()).strip() for file in marked]
+    return [BOM + decode_text(file.read_bytes()).strip() for file in marked]
 
 
 def raw(name: str) -> str | None:
@@ -120,11 +122,11 @@ def raw(name: str) -> str | None:
     value = os.environ.get(name)
     file_name = os.environ.get(f"{name}_FILE")
     if not file_name:
-        return value or _of_region.get(name)
+        return value or _region_values.get(name)
     if value:
         raise SettingError(f"{name}_FILE", file_name, f"give {name} or {name}_FILE, not both")
     try:
-        return text_of(Path(file_name).read_bytes()).strip()
+        return decode_text(Path(file_name).read_bytes()).strip()
     except (OSError, UnicodeDecodeError) as error:
         raise SettingError(f"{name}_FILE", file_name, f"the file cannot be read: {error}") from None
 
@@ -162,7 +164,7 @@ def envbool(name: str, *, default: bool = False) -> bool:
         raise SettingError(name, value, allowed) from None
 
 
-def _number(
+def _read_number(
     name: str, default: Number, read: Callable[[str], Number], span: tuple[float, float], what: str
 ) -> Number:
     """Return a variable as `read` reads it; `what` describes the values within `span`."""
@@ -183,14 +185,14 @@ def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
     """Return a whole number in [minimum, maximum], in the unit that its name may end in."""
     unit = typed_fields.unit_of(name) or typed_fields.COUNT
     what = f"a whole number from {minimum} to {maximum}"
-    return _number(name, default, unit.whole_number, (minimum, maximum), what)
+    return _read_number(name, default, unit.whole_number, (minimum, maximum), what)
 
 
 @_recorded
 def envfloat(name: str, default: float, *, minimum: float, maximum: float) -> float:
     """Return a number in [minimum, maximum], such as 0.5."""
     what = f"a number from {minimum:g} to {maximum:g}"
-    return _number(name, default, typed_fields.NUMBER.number, (minimum, maximum), what)
+    return _read_number(name, default, typed_fields.NUMBER.number, (minimum, maximum), what)
 
 
 @_recorded
@@ -200,7 +202,7 @@ def envduration(name: str, default_seconds: float, *, minimum: float, maximum: f
         typed_fields.SETTING_SECONDS.number,
         f"a duration from {minimum:g}s to {maximum:g}s",
     )
-    return _number(name, default_seconds, read, (minimum, maximum), what)
+    return _read_number(name, default_seconds, read, (minimum, maximum), what)
 
 
 @_recorded
@@ -209,7 +211,7 @@ def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int
     is_rate = typed_fields.unit_of(name) == typed_fields.RATE
     unit = typed_fields.SETTING_RATE if is_rate else typed_fields.BYTES
     what = f"a size from {minimum} to {maximum} {unit.name}"
-    return _number(name, default_bytes, unit.whole_number, (minimum, maximum), what)
+    return _read_number(name, default_bytes, unit.whole_number, (minimum, maximum), what)
 
 
 @_recorded

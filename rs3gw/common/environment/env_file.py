@@ -11,7 +11,7 @@ from collections.abc import Mapping, MutableMapping
 from pathlib import Path
 
 from rs3gw.common.errors import SettingError
-from rs3gw.common.text_files import text_of
+from rs3gw.common.text_files import decode_text
 
 VARIABLE = "RS3GW_ENV_FILE"
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)", re.ASCII)
@@ -30,7 +30,7 @@ def load(name: str) -> None:
     if not name:
         return
     try:
-        text = text_of(Path(name).read_bytes())
+        text = decode_text(Path(name).read_bytes())
     except (OSError, UnicodeDecodeError) as error:
         why = f"the file cannot be read as text in UTF-8: {error}"
         raise SettingError(VARIABLE, name, why) from None
@@ -61,11 +61,11 @@ def parse(text: str) -> dict[str, str]:
         match = _LINE.fullmatch(stripped)
         if not match:
             raise ValueError(f"line {number} is not NAME=value; a comment begins with #")
-        values[match[1]] = _value(number, match[1], match[2])
+        values[match[1]] = _parse_value(number, match[1], match[2])
     return values
 
 
-def _value(number: int, name: str, text: str) -> str:
+def _parse_value(number: int, name: str, text: str) -> str:
     typed = text.strip()
     quote = typed[:1]
     is_quoted = quote in _QUOTES and len(typed) > 1 and typed.endswith(quote)

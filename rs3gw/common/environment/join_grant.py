@@ -71,7 +71,7 @@ def seal(secret: str, secret_key: str) -> str:
     return secretbox.seal_with(secret_key, secret.encode(), purpose=PURPOSE)
 
 
-def renew(data_dir: Path) -> None:
+def reseal(data_dir: Path) -> None:
     """Seal the grant again after RS3GW_SECRET_KEY has changed.
 
     Raises:
@@ -80,10 +80,10 @@ def renew(data_dir: Path) -> None:
     given = load(data_dir)
     if given is None:
         return
-    secret = secretbox.renew(given.sealed_secret, purpose=PURPOSE)
-    signing = given.sealed_signing and secretbox.renew(given.sealed_signing, purpose=PURPOSE)
+    secret = secretbox.reseal(given.sealed_secret, purpose=PURPOSE)
+    signing = given.sealed_signing and secretbox.reseal(given.sealed_signing, purpose=PURPOSE)
     if (secret, signing) != (given.sealed_secret, given.sealed_signing):
-        keep(data_dir, replace(given, sealed_secret=secret, sealed_signing=signing))
+        save(data_dir, replace(given, sealed_secret=secret, sealed_signing=signing))
 
 
 def load(data_dir: Path) -> Grant | None:
@@ -103,11 +103,11 @@ def load(data_dir: Path) -> Grant | None:
         raise SettingError("RS3GW_DATA_DIR", str(data_dir), why) from None
 
 
-def keep(data_dir: Path, grant: Grant) -> None:
+def save(data_dir: Path, grant: Grant) -> None:
     """Store the grant in a file that only the node's user can read."""
     write_durably(data_dir / FILE_NAME, json.dumps(asdict(grant)))
 
 
-def is_kept(data_dir: Path) -> bool:
+def exists(data_dir: Path) -> bool:
     """Return whether this node has joined by a token."""
     return (data_dir / FILE_NAME).exists()

@@ -16,7 +16,7 @@ USER = "rs3gw"
 OTHER_COMMANDS = frozenset({"systemd", "demo"})
 
 
-def adopt(command: str) -> None:
+def use_node_settings(command: str) -> None:
     """Use the settings and the user of this machine's node, if the command acts on a node."""
     has_settings = any(name.startswith("RS3GW_") for name in os.environ)
     if not IS_INSTALLED or has_settings or command in OTHER_COMMANDS:

@@ -28,10 +28,10 @@ def split(name: str, url: str) -> SplitResult:
 
 
 def without_password(url: str) -> str:
-    return re.sub(r"(://[^:]*:|^(?!.*://)[^:]*:).*@|(password=)[^&\s]*", _hide, url)
+    return re.sub(r"(://[^:]*:|^(?!.*://)[^:]*:).*@|(password=)[^&\s]*", _mask_match, url)
 
 
-def _hide(match: re.Match[str]) -> str:
+def _mask_match(match: re.Match[str]) -> str:
     return f"{match[1]}***@" if match[1] else f"{match[2]}***"
 
 

@@ -21,22 +21,22 @@ class Change:
     after: Value
 
 
-_gathered: ContextVar[list[Change] | None] = ContextVar("trail", default=None)
+_collected: ContextVar[list[Change] | None] = ContextVar("trail", default=None)
 
 
 @contextmanager
 def collect_changes() -> Iterator[list[Change]]:
     """Yield a list that collects the changes noted in the block, at most `CHANGES_MAX`."""
     changes: list[Change] = []
-    token = _gathered.set(changes)
+    token = _collected.set(changes)
     try:
         yield changes
     finally:
-        _gathered.reset(token)
+        _collected.reset(token)
 
 
-def note(what: str, name: str, before: Value, after: Value) -> None:
+def record_change(what: str, name: str, before: Value, after: Value) -> None:
     """Record a change of a `what`, such as a `rule`, if `collect_changes` is active."""
-    changes = _gathered.get()
+    changes = _collected.get()
     if changes is not None and len(changes) < CHANGES_MAX:
         changes.append(Change(what, name, before, after))

@@ -75,13 +75,13 @@ def without_secrets(text: str) -> str:
 
 
 @lru_cache(maxsize=2)
-def _second(unix_seconds: int) -> str:
+def _format_second(unix_seconds: int) -> str:
     return clock.from_ms(unix_seconds * 1000).strftime("%Y-%m-%dT%H:%M:%S")
 
 
-def _utc(unix_seconds: float) -> str:
+def _format_utc(unix_seconds: float) -> str:
     """Return a time as in RFC 3339, with milliseconds."""
-    return f"{_second(int(unix_seconds))}.{int(unix_seconds % 1 * 1000):03d}Z"
+    return f"{_format_second(int(unix_seconds))}.{int(unix_seconds % 1 * 1000):03d}Z"
 
 
 def _escaped(found: re.Match[str]) -> str:
@@ -116,7 +116,7 @@ class LineFormatter(_Formatter):
     def line(
         self, at: float, level: str, logger: str, message: str, known: Fields, traceback: str = ""
     ) -> str:
-        line = f"{_utc(at)} {level} {logger} {message}"
+        line = f"{_format_utc(at)} {level} {logger} {message}"
         for name, value in known.items():
             text = ",".join(map(str, value)) if type(value) is list else str(value)
             is_plain = (text.isalnum() and text.isascii()) or _PLAIN.fullmatch(text)
@@ -149,7 +149,7 @@ class JsonFormatter(_Formatter):
             with suppress(Rs3gwError):
                 self._place["node"] = identity.load().node_id
         found: dict[str, Any] = {
-            "time": _utc(at),
+            "time": _format_utc(at),
             "level": level.lower(),
             "logger": logger,
             "message": message,

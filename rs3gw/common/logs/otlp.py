@@ -14,21 +14,21 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 
 from rs3gw.common import clock, identity, trust
-from rs3gw.common.logs.spans import Work
-from rs3gw.common.trusting_session import trusting
+from rs3gw.common.logs.spans import SpanData
+from rs3gw.common.trusting_session import session_with_extra_cas
 
 # A large batch links to only some of its requests.
 LINKS_MAX = 32
 SPAN_BYTES = 8
 
 
-class _GivenIds(IdGenerator):
+class _PresetIdGenerator(IdGenerator):
     """Gives spans the same ids as the log."""
 
     def __init__(self) -> None:
         self._next = threading.local()
 
-    def give(self, trace_id: str, span_id: str) -> None:
+    def set_next_ids(self, trace_id: str, span_id: str) -> None:
         """Set the ids of this thread's next span."""
         self._next.trace_id = int(trace_id, 16)
         self._next.span_id = int(span_id or secrets.token_hex(SPAN_BYTES), 16)
@@ -44,7 +44,7 @@ class _GivenIds(IdGenerator):
 
 class OtlpExporter:
     def __init__(self) -> None:
-        self._ids = _GivenIds()
+        self._ids = _PresetIdGenerator()
         node = {
             "service.name": "rs3gw",
             "service.instance.id": identity.load().node_id,
@@ -56,9 +56,9 @@ class OtlpExporter:
         self.provider.add_span_processor(BatchSpanProcessor(_span_exporter()))
         self._tracer = self.provider.get_tracer("rs3gw")
 
-    def export(self, work: Work) -> None:
+    def export(self, work: SpanData) -> None:
         """Queue a span; a thread of the SDK sends it."""
-        self._ids.give(work.trace_id, work.span_id)
+        self._ids.set_next_ids(work.trace_id, work.span_id)
         end_ns = int(clock.now() * 1e9)
         parent = trace.NonRecordingSpan(_context(work.trace_id, work.parent_id or "0"))
         span = self._tracer.start_span(
@@ -77,8 +77,8 @@ class OtlpExporter:
 def _span_exporter() -> OTLPSpanExporter:
     # A credential provider brings its own session.
     has_provider = any(re.fullmatch(r"OTEL_\w+_CREDENTIAL_PROVIDER", name) for name in os.environ)
-    is_changed = trust.has_additions() and not has_provider
-    return OTLPSpanExporter(session=trusting() if is_changed else None)
+    is_changed = trust.has_extra_cas() and not has_provider
+    return OTLPSpanExporter(session=session_with_extra_cas() if is_changed else None)
 
 
 def _context(trace_id: str, span_id: str) -> trace.SpanContext:

@@ -75,7 +75,7 @@ def begin_batch() -> None:
         _current.set(replace(found, request_id=made.request_id))
 
 
-def note_write(actor: int, seq: int) -> None:
+def record_write(actor: int, seq: int) -> None:
     """Add a change to the session token of the current request."""
     if (found := current()) is not None:
         found.written[actor] = max(seq, found.written.get(actor, 0))
@@ -114,6 +114,6 @@ def request_of(event_id: str) -> str:
     return event_id.replace("-", "")[-REQUEST_DIGITS:].upper()
 
 
-def end_of_event_id(text: str) -> str:
+def event_id_suffix(text: str) -> str:
     """Return the suffix of a request's event ids; "" for an invalid request id."""
     return f"{text[:4]}-{text[4:]}".lower() if _REQUEST.fullmatch(text) else ""

@@ -14,7 +14,7 @@ READS = frozenset({"GET", "HEAD", "OPTIONS"})
 FAILURES_PER_SECOND = 100
 
 
-class _Failures:
+class _FailureRateLimiter:
     """Counts the failures that were logged in the current second."""
 
     def __init__(self) -> None:
@@ -28,15 +28,15 @@ class _Failures:
         return self._count <= FAILURES_PER_SECOND
 
 
-_failures = _Failures()
+_failures = _FailureRateLimiter()
 
 
-def has_changes() -> bool:
+def logs_changes() -> bool:
     """Return whether all changes are logged, and not only failures."""
     return bool(settings.RS3GW_ACCESS_LOG != "errors")
 
 
-def is_wanted(status: int, *, is_change: bool) -> bool:
+def should_log(status: int, *, is_change: bool) -> bool:
     """Return whether to log a request."""
     if settings.RS3GW_ACCESS_LOG == "all":
         return True

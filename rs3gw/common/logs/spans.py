@@ -21,7 +21,7 @@ ENDPOINTS = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Work:
+class SpanData:
     """The data of one span.
 
     Attributes:
@@ -46,7 +46,7 @@ class Work:
 
 
 class Exporter(Protocol):
-    def export(self, work: Work) -> None:
+    def export(self, work: SpanData) -> None:
         """Queue a span without waiting."""
 
 
@@ -68,13 +68,13 @@ def exporter() -> Exporter | None:
     return made
 
 
-def of_request(name: str, status: int, started: float, known: Mapping[str, Any]) -> None:
+def export_request(name: str, status: int, started: float, known: Mapping[str, Any]) -> None:
     """Send the span of the current request, which began at `started` by `clock.monotonic`."""
     sink, ids = exporter(), request_ids.current()
     if sink is None or ids is None:
         return
     sink.export(
-        Work(
+        SpanData(
             name=name,
             kind="server",
             started=started,
@@ -82,12 +82,14 @@ def of_request(name: str, status: int, started: float, known: Mapping[str, Any])
             span_id=ids.request_id,
             parent_id=ids.parent_id,
             has_failed=status >= 500,
-            attributes={"http.response.status_code": status, **_ours(known)},
+            attributes={"http.response.status_code": status, **_prefixed_attributes(known)},
         )
     )
 
 
-def of_batch(name: str, event_ids: Sequence[str], started: float, known: Mapping[str, Any]) -> None:
+def export_batch(
+    name: str, event_ids: Sequence[str], started: float, known: Mapping[str, Any]
+) -> None:
     """Send the span of a batch, with links to the requests that wrote its events.
 
     `known` has the fields of its log line; for a received batch these include `sender`.
@@ -98,7 +100,7 @@ def of_batch(name: str, event_ids: Sequence[str], started: float, known: Mapping
     is_received = "sender" in known
     traces = {request_ids.request_of(one): request_ids.trace_of(one) for one in event_ids}
     sink.export(
-        Work(
+        SpanData(
             name=name,
             kind="server" if is_received else "client",
             started=started,
@@ -106,12 +108,12 @@ def of_batch(name: str, event_ids: Sequence[str], started: float, known: Mapping
             span_id="" if is_received else ids.request_id,
             parent_id=ids.request_id if is_received else "",
             links=[(trace_id, request) for request, trace_id in traces.items() if trace_id],
-            attributes=_ours({"count": len(event_ids), **known}),
+            attributes=_prefixed_attributes({"count": len(event_ids), **known}),
         )
     )
 
 
-def _ours(known: Mapping[str, Any]) -> dict[str, Any]:
+def _prefixed_attributes(known: Mapping[str, Any]) -> dict[str, Any]:
     return {
         f"rs3gw.{name}": json.dumps(value) if isinstance(value, dict) else value
         for name, value in known.items()

@@ -15,7 +15,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.rest.api_values import with_values
+from rs3gw.common.rest.api_values import parse_text_values
 
 Serializer = serializers.Serializer[Any]
 ModelSerializer = serializers.ModelSerializer[Any]
@@ -60,7 +60,7 @@ def operation(
                 given = (
                     _body_of(request)
                     if body
-                    else with_values(request.query_params, request_serializer())
+                    else parse_text_values(request.query_params, request_serializer())
                 )
                 form = request_serializer(data=given)
                 form.is_valid(raise_exception=True)

@@ -10,7 +10,7 @@ from django.urls.resolvers import RoutePattern
 Match = tuple[str, tuple[Any, ...], dict[str, Any]]
 
 
-class _AnyEnd(RoutePattern):
+class _OptionalSlashPattern(RoutePattern):
     def match(self, path: str) -> Match | None:
         other = path.removesuffix("/") if path.endswith("/") else f"{path}/"
         return super().match(path) or super().match(other)
@@ -18,4 +18,6 @@ class _AnyEnd(RoutePattern):
 
 def api_path(route: str, view: Callable[..., HttpResponseBase], name: str = "") -> URLPattern:
     """Return a path as `django.urls.path` does; the API's description has it as written here."""
-    return URLPattern(_AnyEnd(route, name=name, is_endpoint=True), view, None, name or None)
+    return URLPattern(
+        _OptionalSlashPattern(route, name=name, is_endpoint=True), view, None, name or None
+    )

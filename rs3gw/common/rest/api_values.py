@@ -20,7 +20,7 @@ _KINDS = {
 }
 
 
-def with_values(data: Any, serializer: serializers.Serializer[Any]) -> Any:
+def parse_text_values(data: Any, serializer: serializers.Serializer[Any]) -> Any:
     """Return a body or query with its numbers and booleans parsed; raise `ValidationError`."""
     if not isinstance(data, dict):
         return data
@@ -30,7 +30,7 @@ def with_values(data: Any, serializer: serializers.Serializer[Any]) -> Any:
         if name not in data or field.read_only:
             continue
         try:
-            value = _value(name, field, data[name], is_form=is_form)
+            value = _parse_value(name, field, data[name], is_form=is_form)
         except UnreadableField as error:
             problems[name] = [error.reason if error.path == (name,) else str(error)]
         except NotJson as error:
@@ -57,13 +57,13 @@ def form_values(form: QueryDict, serializer: serializers.Serializer[Any]) -> dic
     return {name: value for name, value in values.items() if value is not serializers.empty}
 
 
-def _value(name: str, field: Any, given: Any, *, is_form: bool) -> Any:
+def _parse_value(name: str, field: Any, given: Any, *, is_form: bool) -> Any:
     if isinstance(field, serializers.JSONField):
         if is_form and isinstance(given, str) and given:
             return json.dumps(typed_fields.with_numbers(name, read_json(given)))
         return typed_fields.with_numbers(name, given)
     if isinstance(field, serializers.Serializer) and isinstance(given, Mapping):
-        return with_values(given, field)
+        return parse_text_values(given, field)
     kind = next((kind for base, kind in _KINDS.items() if isinstance(field, base)), None)
     if kind is None or not isinstance(given, str) or not given.strip():
         return given

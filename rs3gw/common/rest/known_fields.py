@@ -13,7 +13,7 @@ from django.http import QueryDict
 from rest_framework.exceptions import ValidationError
 from rest_framework.serializers import ListSerializer, Serializer
 
-from rs3gw.common.rest.api_values import form_values, with_values
+from rs3gw.common.rest.api_values import form_values, parse_text_values
 
 if TYPE_CHECKING:
     from rest_framework.views import APIView  # It imports the parsers, which import this.
@@ -27,7 +27,7 @@ _Operation = tuple[Serializer[Any] | None, frozenset[str]]
 _operations: dict[tuple[type["APIView"], str], _Operation] = {}
 
 
-def checked(body: Any, view: "APIView") -> Any:
+def validate_body(body: Any, view: "APIView") -> Any:
     """Return a body with numbers for text such as `100 GiB`; a form becomes a plain object.
 
     Raises:
@@ -40,9 +40,9 @@ def checked(body: Any, view: "APIView") -> Any:
     serializer, response_fields = _operations[key]
     if serializer is None or not isinstance(body, Mapping):
         return body
-    if problems := dict(_problems(body, serializer, response_fields | {CSRF_FIELD})):
+    if problems := dict(_unknown_field_errors(body, serializer, response_fields | {CSRF_FIELD})):
         raise ValidationError(problems)
-    values = with_values(body, serializer)
+    values = parse_text_values(body, serializer)
     return form_values(values, serializer) if isinstance(values, QueryDict) else values
 
 
@@ -68,7 +68,7 @@ def _serializer(described: Any) -> Serializer[Any] | None:
     return kind() if issubclass(kind, Serializer) else None
 
 
-def _problems(
+def _unknown_field_errors(
     body: Mapping[str, Any], serializer: Serializer[Any], ignored: frozenset[str] = frozenset()
 ) -> Iterator[tuple[str, Any]]:
     fields = serializer.fields
@@ -78,16 +78,18 @@ def _problems(
             inner = _serializer(getattr(fields[name], "child", fields[name]))
             values = value if isinstance(value, list) else [value]
             problems = [
-                dict(_problems(each, inner)) if inner and isinstance(each, Mapping) else {}
+                dict(_unknown_field_errors(each, inner))
+                if inner and isinstance(each, Mapping)
+                else {}
                 for each in values
             ]
             if any(problems):
                 yield name, problems if isinstance(value, list) else problems[0]
         elif name not in ignored:
-            yield name, [_advice(name, settable)]
+            yield name, [_unknown_field_message(name, settable)]
 
 
-def _advice(name: str, settable: list[str]) -> str:
+def _unknown_field_message(name: str, settable: list[str]) -> str:
     similar = [each for each in settable if name.lower() in each.lower().split("_")]
     similar = similar or get_close_matches(name.lower(), settable, n=1)
     meant = f" Did you mean {similar[0]}?" if similar else ""

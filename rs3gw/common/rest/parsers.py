@@ -11,7 +11,7 @@ from rest_framework.utils.json import strict_constant
 
 from rs3gw.common.json_text import read_json
 from rs3gw.common.rest import known_fields
-from rs3gw.common.text_files import encoding_problem, text_of
+from rs3gw.common.text_files import decode_text, encoding_problem
 
 DEPTH_MAX = 40
 # The largest integer that every supported database can store.
@@ -32,9 +32,9 @@ class _KnownFields(BaseParser):
             return value
         if isinstance(value, DataAndFiles):
             return DataAndFiles(
-                known_fields.checked(value.data, parser_context["view"]), value.files
+                known_fields.validate_body(value.data, parser_context["view"]), value.files
             )
-        return known_fields.checked(value, parser_context["view"])
+        return known_fields.validate_body(value, parser_context["view"])
 
 
 class _JsonParser(JSONParser):
@@ -48,7 +48,7 @@ class _JsonParser(JSONParser):
     ) -> Any:
         data, charset = stream.read(), (parser_context or {}).get("encoding", "utf-8")
         try:
-            text = text_of(data) if charset.lower() == "utf-8" else data.decode(charset)
+            text = decode_text(data) if charset.lower() == "utf-8" else data.decode(charset)
             return read_json(text, parse_constant=strict_constant)
         except UnicodeDecodeError as error:
             raise ParseError(f"The body is not valid JSON: {encoding_problem(error)}.") from None
@@ -72,7 +72,7 @@ class BoundedJsonParser(_KnownFields, _JsonParser):
             value = super().parse(stream, media_type, parser_context)
         except RecursionError:
             raise ParseError(_TOO_DEEP) from None
-        if problem := problem_of(value):
+        if problem := json_problem(value):
             raise ParseError(problem)
         return value
 
@@ -85,11 +85,11 @@ class KnownMultiPartParser(_KnownFields, MultiPartParser):
     """Parses multipart forms."""
 
 
-def problem_of(value: Any) -> str:
+def json_problem(value: Any) -> str:
     """Return why a JSON value is refused, "" if it is not."""
     level = [value]
     for _ in range(DEPTH_MAX + 1):
-        problem = next(filter(None, map(_problem_of_one, level)), "")
+        problem = next(filter(None, map(_scalar_problem, level)), "")
         if problem or not level:
             return problem
         level = [inner for outer in level for inner in _children(outer)]
@@ -102,7 +102,7 @@ def _children(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def _problem_of_one(value: Any) -> str:
+def _scalar_problem(value: Any) -> str:
     if isinstance(value, str) and _UNSTORABLE.search(value):
         return "A string contains a NUL or an incomplete character."
     is_number = isinstance(value, int | float)

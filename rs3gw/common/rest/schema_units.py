@@ -6,7 +6,7 @@ from typing import Any
 from rs3gw.common.typed_fields import unit_of
 
 Schema = dict[str, Any]
-_OF_NUMBER = ("type", "format", "minimum", "maximum", "nullable")
+_NUMBER_KEYWORDS = ("type", "format", "minimum", "maximum", "nullable")
 _PREFIX = "#/components/schemas/"
 
 
@@ -20,11 +20,11 @@ def allow_text(result: Schema, **_: Any) -> Schema:
     in_responses = set(_references([[one["responses"] for one in operations], components]))
     for operation in operations:
         for parameter in operation.get("parameters", []):
-            parameter["schema"] = _with_text(parameter["name"], parameter["schema"])
+            parameter["schema"] = _widen_to_string(parameter["name"], parameter["schema"])
         for body in operation.get("requestBody", {}).get("content", {}).values():
             name = body["schema"].get("$ref", "").removeprefix(_PREFIX)
             fields = components.get(name, {}).get("properties", {})
-            widened = {key: _with_text(key, field) for key, field in fields.items()}
+            widened = {key: _widen_to_string(key, field) for key, field in fields.items()}
             if widened != fields:
                 own_name = f"{name}Request" if name in in_responses else name
                 components[own_name] = {**components[name], "properties": widened}
@@ -32,13 +32,13 @@ def allow_text(result: Schema, **_: Any) -> Schema:
     return result
 
 
-def _with_text(name: str, field: Schema) -> Schema:
+def _widen_to_string(name: str, field: Schema) -> Schema:
     unit = unit_of(name)
     if unit is None or field.get("readOnly") or field.get("type") not in ("integer", "number"):
         return field
-    number = {key: value for key, value in field.items() if key in _OF_NUMBER}
+    number = {key: value for key, value in field.items() if key in _NUMBER_KEYWORDS}
     text = {"type": "string", "example": unit.example}
-    rest = {key: value for key, value in field.items() if key not in _OF_NUMBER}
+    rest = {key: value for key, value in field.items() if key not in _NUMBER_KEYWORDS}
     return {**rest, "anyOf": [number, text]}
 
 

@@ -21,7 +21,7 @@ from urllib3.exceptions import HTTPError
 from urllib3.response import HTTPResponse
 
 from rs3gw.common import confirmation, trust
-from rs3gw.common.allowed_addresses import refusal_of
+from rs3gw.common.allowed_addresses import refusal_reason
 
 BLOCK_BYTES = 1024 * 1024
 # More than a listing of a thousand keys of a kilobyte with every byte escaped.
@@ -132,7 +132,7 @@ class _CheckedConnection(HTTPConnection):
         """Connect, and check the address: DNS may give another one at each lookup."""
         sock = super()._new_conn()
         allowed = [*settings.RS3GW_LOCAL_TARGETS, *self._options.also_allowed]
-        if reason := refusal_of(str(sock.getpeername()[0]), allowed):
+        if reason := refusal_reason(str(sock.getpeername()[0]), allowed):
             sock.close()
             raise _ForbiddenAddress(
                 f"Nothing is sent to {self.host}: {reason}. RS3GW_LOCAL_TARGETS can allow it."
@@ -147,20 +147,20 @@ class _CheckedConnection(HTTPConnection):
             super().send(piece)
 
 
-class _Plain(AWSConnection, _CheckedConnection):  # type: ignore[misc]
+class _PlainConnection(AWSConnection, _CheckedConnection):  # type: ignore[misc]
     pass
 
 
-class _Secure(AWSConnection, _CheckedConnection, HTTPSConnection):  # type: ignore[misc]
+class _SecureConnection(AWSConnection, _CheckedConnection, HTTPSConnection):  # type: ignore[misc]
     pass
 
 
 class _PlainPool(HTTPConnectionPool):
-    ConnectionCls = _Plain
+    ConnectionCls = _PlainConnection
 
 
 class _SecurePool(HTTPSConnectionPool):
-    ConnectionCls = _Secure
+    ConnectionCls = _SecureConnection
 
 
 def _send(options: ClientOptions, send: Callable[[Any], Any], request: Any) -> Any:

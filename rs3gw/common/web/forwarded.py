@@ -52,15 +52,15 @@ def networks(name: str, texts: Iterable[str]) -> tuple[Network, ...]:
 
 def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
     """Return the client of a request; `trusted` are the networks of trusted proxies."""
-    peer, direct = _direct(
+    peer, direct = _direct_client(
         environ.get("REMOTE_ADDR", ""),
         environ.get("wsgi.url_scheme", "http"),
         environ.get("HTTP_HOST", ""),
     )
-    if not trusted or peer is None or not _is_in(peer, trusted):
+    if not trusted or peer is None or not _is_in_networks(peer, trusted):
         return direct
     hop = _first_hop(_hops(environ), trusted)
-    address = str(_address(hop["for"]) or "") if "for" in hop else direct.address
+    address = str(_parse_address(hop["for"]) or "") if "for" in hop else direct.address
     scheme = hop.get("proto", "").lower()
     return Client(
         address, scheme if scheme in _SCHEMES else direct.scheme, hop.get("host") or direct.host
@@ -69,8 +69,8 @@ def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
 
 # Each logged request calls this, and parsing an address is slow.
 @lru_cache(maxsize=128)
-def _direct(address: str, scheme: str, host: str) -> tuple[Address | None, Client]:
-    peer = _address(address)
+def _direct_client(address: str, scheme: str, host: str) -> tuple[Address | None, Client]:
+    peer = _parse_address(address)
     return peer, Client(str(peer or ""), scheme, host)
 
 
@@ -83,7 +83,9 @@ def _hops(environ: Mapping[str, Any]) -> list[dict[str, str]]:
     found = {name: environ.get(f"HTTP_X_FORWARDED_{name.upper()}") for name in _NAMES}
     given = {name: _items(text) for name, text in found.items() if text is not None}
     if not given:
-        return [_pairs(text) for text in _items(environ.get("HTTP_FORWARDED", ""))]
+        return [
+            _parse_forwarded_element(text) for text in _items(environ.get("HTTP_FORWARDED", ""))
+        ]
     # Scheme and host always come from the nearest proxy.
     last = {name: items[-1] for name, items in given.items() if name != "for"}
     return [last | {"for": address} for address in given.get("for", [])] or [last]
@@ -93,8 +95,8 @@ def _first_hop(hops: list[dict[str, str]], trusted: Sequence[Network]) -> dict[s
     """Return the report of the outermost trusted proxy."""
     hop: dict[str, str] = {}
     for hop in reversed(hops):
-        address = _address(hop.get("for", ""))
-        if address is None or not _is_in(address, trusted):
+        address = _parse_address(hop.get("for", ""))
+        if address is None or not _is_in_networks(address, trusted):
             break
     return hop
 
@@ -103,13 +105,13 @@ def _items(text: str) -> list[str]:
     return [item.strip() for item in text.split(",")]
 
 
-def _pairs(hop: str) -> dict[str, str]:
+def _parse_forwarded_element(hop: str) -> dict[str, str]:
     """Return the parameters of one element of `Forwarded` (RFC 7239), by lower-case name."""
     pairs = (pair.partition("=") for pair in hop.split(";"))
     return {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs}
 
 
-def _address(text: str) -> Address | None:
+def _parse_address(text: str) -> Address | None:
     """Return an address that may have a port, or None."""
     if text.startswith("["):
         text = text[1:].partition("]")[0]
@@ -123,5 +125,5 @@ def _address(text: str) -> Address | None:
     return mapped or address
 
 
-def _is_in(address: Address, found: Sequence[Network]) -> bool:
+def _is_in_networks(address: Address, found: Sequence[Network]) -> bool:
     return any(address in network for network in found)

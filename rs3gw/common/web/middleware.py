@@ -58,7 +58,7 @@ def _log(request: HttpRequest, response: HttpResponse, started: float) -> None:
     method = request.method or ""
     is_change = method not in request_log.READS
     # Health checks of a node that is not ready would fill the log.
-    if request.path.startswith(HEALTH) or not request_log.is_wanted(
+    if request.path.startswith(HEALTH) or not request_log.should_log(
         response.status_code, is_change=is_change
     ):
         return
@@ -79,19 +79,21 @@ def request_limits(get_response: Respond) -> Respond:
         bytes_max = settings.DATA_UPLOAD_MAX_MEMORY_SIZE
         length = parse_count(request.META.get("CONTENT_LENGTH") or "0")
         if length is None:
-            return _refused(HTTPStatus.BAD_REQUEST, "BadRequest", "Content-Length is not a number.")
+            return _error_response(
+                HTTPStatus.BAD_REQUEST, "BadRequest", "Content-Length is not a number."
+            )
         if length > bytes_max and not _UPLOAD.fullmatch(request.path_info):
             message = f"The body of a request may have at most {bytes_max} bytes."
-            return _refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "EntityTooLarge", message)
+            return _error_response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "EntityTooLarge", message)
         if "\0" in request.path_info or "%00" in request.META.get("QUERY_STRING", ""):
             message = "The address contains a NUL character."
-            return _refused(HTTPStatus.BAD_REQUEST, "BadRequest", message)
+            return _error_response(HTTPStatus.BAD_REQUEST, "BadRequest", message)
         return get_response(request)
 
     return respond
 
 
-def _refused(status: HTTPStatus, code: str, message: str) -> JsonResponse:
+def _error_response(status: HTTPStatus, code: str, message: str) -> JsonResponse:
     return JsonResponse({"code": code, "message": message}, status=status)
 
 

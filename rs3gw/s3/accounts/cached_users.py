@@ -132,7 +132,7 @@ def key(access_key_id: str) -> KeyFacts | None:
         account_id=account_id,
         is_enabled=bool(is_enabled),
         is_user_enabled=is_missing_root or bool(enabled[0] and (is_account or enabled[1])),
-        ends_at=None if ends_at is None else database.moment(ends_at),
+        ends_at=None if ends_at is None else database.to_datetime(ends_at),
         rights=rights,
     )
 

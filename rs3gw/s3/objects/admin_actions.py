@@ -80,9 +80,9 @@ def _audited(
     try:
         yield
     except WriteIndeterminate:
-        audit_trail.note("object", f"{bucket.name}/{key}", before, after)
+        audit_trail.record_change("object", f"{bucket.name}/{key}", before, after)
         raise
-    audit_trail.note("object", f"{bucket.name}/{key}", before, after)
+    audit_trail.record_change("object", f"{bucket.name}/{key}", before, after)
 
 
 def make_folder(*, bucket: Bucket, key: str) -> Entry:

@@ -111,7 +111,7 @@ def move_object(
             object_writes.copy_object(
                 bucket=target, key=key, source=entry, headers=headers, condition=check_free
             )
-    audit_trail.note(
+    audit_trail.record_change(
         "object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"}
     )
     if error := bulk_jobs.delete_unchanged(bucket, [entry])[0]:

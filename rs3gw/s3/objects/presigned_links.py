@@ -57,7 +57,7 @@ def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
     # An upload has many links for parts; only the one that starts it is logged.
     if "uploadId" not in spec.query:
         allowed = {"method": spec.method, "expires_at": expires_at.isoformat(timespec="seconds")}
-        audit_trail.note("link", f"{bucket.name}/{spec.key}", None, allowed)
+        audit_trail.record_change("link", f"{bucket.name}/{spec.key}", None, allowed)
     return Link(url, expires_at, key.access_key_id)
 
 

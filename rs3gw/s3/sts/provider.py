@@ -16,7 +16,7 @@ from urllib3.exceptions import HTTPError
 from cluster.errors import PeerError
 from replication.regions import addresses
 from rs3gw.common import clock, process_state
-from rs3gw.common.trusting_session import trusting
+from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.s3.sts.core.claims import texts
 from rs3gw.s3.sts.core.query_protocol import StsError
 
@@ -108,7 +108,7 @@ class _Provider:
         headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
         deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
         with (
-            trusting() as session,
+            session_with_extra_cas() as session,
             session.get(
                 url, headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False, stream=True
             ) as response,

@@ -129,7 +129,9 @@ def confirm_restore(tier: StorageClass) -> None:
     """
     confirmation.confirm()
     StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
-    audit_trail.note("storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True})
+    audit_trail.record_change(
+        "storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True}
+    )
 
 
 def remove(tier: StorageClass, *, author: str) -> None:

@@ -19,7 +19,7 @@ from rs3gw.common.environment.cpu_cores import default_web_processes
 from rs3gw.common.private_file import write_durably
 from rs3gw.server.devcluster import dev_authority, postgres
 from rs3gw.server.devcluster.node_layout import HOST, Options, environment, plan_nodes
-from rs3gw.server.devcluster.node_requests import authority, call
+from rs3gw.server.devcluster.node_requests import call, tls_verify
 from rs3gw.server.devcluster.state import (
     DevClusterError,
     Node,
@@ -168,7 +168,7 @@ def _spawn(node: Node, name: str, command: list[str], env: dict[str, str]) -> in
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=subprocess.STDOUT,
-            process_group=_group(node),
+            process_group=_process_group(node),
             # The user postgres may have no access to this directory.
             cwd="/" if name == "postgres" else None,
         )
@@ -179,7 +179,7 @@ def wait_ready(state: State, nodes: Sequence[Node]) -> None:
     """Wait until these nodes serve, and all running nodes of their regions see each other."""
     deadline = clock.monotonic() + READY_SECONDS
     for node in nodes:
-        while not (_is_ready(state, node) and _see_each_other(state, node["region"])):
+        while not (_is_ready(state, node) and _all_members_active(state, node["region"])):
             _reap()
             is_alive = process_state(node["pids"]["web"])
             if not is_alive or clock.monotonic() > deadline:
@@ -190,12 +190,12 @@ def wait_ready(state: State, nodes: Sequence[Node]) -> None:
 def _is_ready(state: State, node: Node) -> bool:
     url = f"{node['s3_url']}/healthz/ready"
     try:
-        return requests.head(url, timeout=2, verify=authority(state)).status_code == 200
+        return requests.head(url, timeout=2, verify=tls_verify(state)).status_code == 200
     except requests.RequestException:
         return False
 
 
-def _see_each_other(state: State, region: str) -> bool:
+def _all_members_active(state: State, region: str) -> bool:
     """Return whether each running node of a region lists all running ones as active."""
     members = [node for node in state["nodes"] if node["region"] == region]
     running = [node for node in members if node_state(node["pids"]) == "running"]
@@ -245,7 +245,7 @@ def _reap() -> None:
             pass
 
 
-def _group(node: Node) -> int:
+def _process_group(node: Node) -> int:
     """Return the process group of a node; 0 if none of its processes runs."""
     for pid in node["pids"].values():
         with contextlib.suppress(ProcessLookupError):
@@ -256,7 +256,7 @@ def _group(node: Node) -> int:
 
 def send_signal(node: Node, number: signal.Signals) -> None:
     """Send a signal to the whole process group of a node."""
-    group = _group(node)
+    group = _process_group(node)
     if group:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(group, number)

@@ -27,13 +27,13 @@ OTHER_COMMANDS = (
 )
 
 
-def adopt(args: Sequence[str]) -> None:
+def use_node_settings(args: Sequence[str]) -> None:
     """Use the settings of the demo's node, unless the command is meant for another node."""
     if _is_for_other_node(args):
         if is_active():
             del os.environ[env_file.VARIABLE]
         return
-    if found := _find():
+    if found := _find_demo_settings():
         os.environ[env_file.VARIABLE] = str(found)
         sys.stderr.write(f"rs3gw: using the demo in {found.parents[1]}\n")
     if not is_active():
@@ -60,7 +60,7 @@ def _is_for_other_node(args: Sequence[str]) -> bool:
     )
 
 
-def _find() -> Path | None:
+def _find_demo_settings() -> Path | None:
     """Return the settings of a demo in a default directory, if nothing points to another node."""
     home = Path() if IS_INSTALLED else HOME
     if any(name.startswith("RS3GW_") for name in os.environ):

@@ -54,12 +54,12 @@ def s3_client(
         region_name=node["region"],
         aws_access_key_id=access_key,
         aws_secret_access_key=secret_key,
-        verify=authority(cluster),
+        verify=tls_verify(cluster),
         config=config,
     )
 
 
-def authority(cluster: State) -> str | bool:
+def tls_verify(cluster: State) -> str | bool:
     """Return the `verify` argument of `requests` for this cluster."""
     return cluster.get("ca_file") or True
 
@@ -72,7 +72,7 @@ def _send(cluster: State, node: Node, method: str, path: str, body: object) -> r
         json=body,
         headers={"Authorization": f"Token {token}"} if token else {},
         timeout=TIMEOUT_SECONDS,
-        verify=authority(cluster),
+        verify=tls_verify(cluster),
     )
 
 

@@ -23,7 +23,7 @@ RETRY_EVERY_WRITES = 20
 
 
 @contextlib.contextmanager
-def running(state: State) -> Iterator[None]:
+def background_writes(state: State) -> Iterator[None]:
     """Write to the sample buckets in the background: to each through a node of its own region."""
     stop = threading.Event()
     key = state["sample_key"]

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from functools import cached_property, lru_cache
 from typing import Any
 
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage.core import placing, row_sums
 from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
@@ -203,7 +203,7 @@ class Entry:
     actor: int = 0
     seq: int = 0
     hlc: int = 0
-    context: VectorClock = NOTHING_SEEN
+    context: VectorClock = EMPTY_CLOCK
     is_tombstone: bool = False
     is_delete_marker: bool = False
     is_latest: bool = True

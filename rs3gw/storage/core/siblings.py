@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage.core import placing
 
 Outcome = Literal["applied", "duplicate", "superseded"]
@@ -104,7 +104,7 @@ class Newer:
 
     hlc: int
     context: VectorClock
-    seen: VectorClock = NOTHING_SEEN
+    seen: VectorClock = EMPTY_CLOCK
 
 
 def key_context(siblings: Iterable[Sibling]) -> VectorClock:

@@ -103,7 +103,7 @@ def test_pruning_old_entries_keeps_audit_log_verifiable(node, settings, monkeypa
 
 def test_commands_are_audited_without_their_secrets(node):
     with logged(["create_user", "--secret-key", "very secret"]):
-        audit_trail.note("s3 user", "ben", None, {"secret_key": "very secret"})
+        audit_trail.record_change("s3 user", "ben", None, {"secret_key": "very secret"})
     with logged(["list_users"]):
         pass
 

@@ -15,7 +15,7 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, Register
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
-from rs3gw.backup.core.records import BackupBroken, BackupError
+from rs3gw.backup.core.records import BackupDamaged, BackupError
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.common import confirmation, identity
 from rs3gw.config import services as config
@@ -107,7 +107,7 @@ def test_backup_without_bodies_restores_everything_except_objects(node):
     assert read("k") is None
     put("k", b"new")
     assert read("k") == b"new"
-    known = tables.tables(has_bodies=False)
+    known = tables.backed_up_models(has_bodies=False)
     for model in known.values():
         for field in model._meta.concrete_fields:
             target = field.related_model
@@ -164,7 +164,7 @@ def test_invalid_backup_leaves_node_unchanged(node, tmp_path, settings):
     settings.SECRET_KEY = "the key of another machine, 32 bytes"
     with pytest.raises(BackupError, match="backup secrets"):
         restore(data)
-    found = backup.secrets_in(io.BytesIO(data), KEY)
+    found = backup.read_secrets(io.BytesIO(data), KEY)
     [path] = [p for p in backup.write_secrets(found, tmp_path) if p.name == "secret_key"]
     assert path.stat().st_mode & 0o77 == 0
     assert read("k") == LARGE and identity.load() == node and confirmation.is_confirmed()
@@ -200,5 +200,5 @@ def test_backup_file_is_created_atomically(node, tmp_path, monkeypatch):
 
 
 def test_invalid_value_is_reported_as_damage(db):
-    with pytest.raises(BackupBroken, match="is invalid"):
+    with pytest.raises(BackupDamaged, match="is invalid"):
         tables.Loader(has_bodies=False).insert_rows("auth.group", ["id", "name"], [["x", "ops"]])

@@ -18,7 +18,7 @@ def is_flagged(settings, monkeypatch):
         settings.RS3GW_DATA_DIR = directory
         identity.load.cache_clear()
         identity.ensure()
-        data_location.notice_copy()
+        data_location.detect_copy()
         data_location.record()
         return confirmation.is_marked()
 

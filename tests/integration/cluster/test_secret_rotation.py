@@ -107,6 +107,6 @@ def test_node_joined_by_token_signs_with_granted_secret(settings, tmp_path):
         seed_nodes=(),
         sealed_signing=join_grant.seal(later, settings.SECRET_KEY),
     )
-    join_grant.keep(tmp_path, given)
+    join_grant.save(tmp_path, given)
     conf.forget()
     assert conf.keys.signing() == later

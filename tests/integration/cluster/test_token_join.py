@@ -120,7 +120,7 @@ def test_node_with_conflicting_replication_mode_does_not_join(member, monkeypatc
     ]
     with pytest.raises(ClusterConflict, match="MODE is async on this node and quorum in the reg"):
         join_with_token()
-    assert not join_grant.is_kept(tmp_path)
+    assert not join_grant.exists(tmp_path)
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE")
     join_with_token()
@@ -178,7 +178,7 @@ def test_unauthentic_join_response_is_rejected(member, tmp_path, answer, said):
 
     with pytest.raises(TokenRefused, match=said):
         join_with_token()
-    assert not join_grant.is_kept(tmp_path)
+    assert not join_grant.exists(tmp_path)
 
 
 def test_join_preconditions_are_checked_before_any_request(member, settings):
@@ -211,4 +211,4 @@ def test_join_command_requires_token_and_joins_new_node(member, settings):
     call_command("join", "--token", TOKEN, "--seed", "node-2:9001", stdout=out)
 
     assert out.getvalue().endswith("rs3gw serve --init, and rs3gw worker.\n")
-    assert join_grant.is_kept(settings.RS3GW_DATA_DIR)
+    assert join_grant.exists(settings.RS3GW_DATA_DIR)

@@ -10,7 +10,7 @@ from cluster import conf, connections, transport
 from cluster.request_signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock, identity
-from rs3gw.common.allowed_addresses import refusal_of
+from rs3gw.common.allowed_addresses import refusal_reason
 from tests.servers import free_port, patience
 
 
@@ -126,7 +126,7 @@ def test_request_is_signed_with_secret_of_its_scope(server):
 def test_no_request_is_sent_to_forbidden_region_address(server, monkeypatch):
     # Regions may be on loopback; withdraw that, so that the test's own server is forbidden.
     monkeypatch.setattr(
-        "cluster.connections.refusal_of", lambda address, _: refusal_of(address, ())
+        "cluster.connections.refusal_reason", lambda address, _: refusal_reason(address, ())
     )
     far = PeerClient(f"127.0.0.1:{server.server_port}", scope="pair:eu", secret="s" * 40)
 

@@ -49,7 +49,7 @@ def advance(monkeypatch):
 
 
 def status(name):
-    return next(task for task in task_states.of_this_node() if task.name == name)
+    return next(task for task in task_states.local_statuses() if task.name == name)
 
 
 def overview(console):
@@ -218,7 +218,7 @@ def test_tasks_of_another_member_are_fetched_from_it(console, worker, monkeypatc
     region_tasks.end_pauses()
     other = replace(cluster.self_info(), node_id="node-2")
     monkeypatch.setattr(cluster, "member", {"node-2": other}.get)
-    responses = [task_list.TASKS.answer.encode(task_states.of_this_node()), b'[{"name": 1}]']
+    responses = [task_list.TASKS.answer.encode(task_states.local_statuses()), b'[{"name": 1}]']
 
     class Client:
         def request(self, *_, **__):

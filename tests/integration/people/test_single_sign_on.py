@@ -8,7 +8,7 @@ import requests
 from django.contrib.auth.models import User
 from django.test import Client
 
-from rs3gw.django_settings import single_sign_on
+from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
 from tests.servers import SignOnServer
@@ -31,7 +31,7 @@ def issuer():
 def signed_on(node, issuer, settings):
     settings.RS3GW_OIDC_ISSUER = issuer
     settings.RS3GW_OIDC_ROLES = {"staff": Role.VIEWER, "storage": Role.OPERATOR}
-    settings.SOCIALACCOUNT_PROVIDERS = single_sign_on(
+    settings.SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
         issuer=issuer, client_id="rs3gw", secret="a secret of the tests", name="Example"
     )
 
@@ -69,7 +69,7 @@ def test_unknown_group_is_denied_login(signed_on):
 
 
 def test_unreachable_provider_is_reported_on_login_page(signed_on, settings):
-    settings.SOCIALACCOUNT_PROVIDERS = single_sign_on(
+    settings.SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
         issuer="http://127.0.0.1:9", client_id="rs3gw", secret="s", name="Example"
     )
     settings.RS3GW_OIDC_NAME = "Example"

@@ -60,10 +60,10 @@ def test_presigned_url_signature_is_not_logged(node, s3, bucket):
 )
 def test_access_log_setting_selects_logged_requests(settings, wanted, status, is_change, has_line):
     settings.RS3GW_ACCESS_LOG = wanted
-    assert request_log.is_wanted(status, is_change=is_change) is has_line
+    assert request_log.should_log(status, is_change=is_change) is has_line
 
 
 def test_logging_of_failed_requests_is_rate_limited(settings, monkeypatch):
     monkeypatch.setattr(request_log.clock, "monotonic", lambda: 7.0)
-    written = [request_log.is_wanted(503, is_change=True) for _ in range(1000)]
+    written = [request_log.should_log(503, is_change=True) for _ in range(1000)]
     assert sum(written) == request_log.FAILURES_PER_SECOND

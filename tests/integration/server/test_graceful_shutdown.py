@@ -45,7 +45,7 @@ def words(monkeypatch):
 def test_peers_are_notified_before_ports_close(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
 
-    web_process.retire(RecordingServer(words), StopSignals())
+    web_process.drain_and_stop(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "tell", "stop"]
     answer = health_checks.ready(RequestFactory().get("/healthz/ready"))
@@ -55,7 +55,7 @@ def test_peers_are_notified_before_ports_close(words, settings):
 def test_standalone_node_skips_drain_period(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = False, LONG_SECONDS
 
-    web_process.retire(RecordingServer(words), StopSignals())
+    web_process.drain_and_stop(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "stop"]
 
@@ -66,7 +66,7 @@ def test_second_signal_ends_drain_period(words, settings):
     signals.receive()
     signals.receive()
 
-    web_process.retire(RecordingServer(words), signals)
+    web_process.drain_and_stop(RecordingServer(words), signals)
 
     assert words == ["retire", "tell", "stop at once"]
 
@@ -78,7 +78,7 @@ def test_failure_to_notify_peers_does_not_block_shutdown(words, settings, monkey
         raise web_process.DatabaseError("gone")
 
     monkeypatch.setattr(web_process.joining, "announce_stop", fail)
-    web_process.retire(RecordingServer(words), StopSignals())
+    web_process.drain_and_stop(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "stop"]
 

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from django.db.utils import ConnectionHandler
 
-from rs3gw.common.environment.database_url import database_of
+from rs3gw.common.environment.database_url import database_settings
 from tests.servers import python_path
 
 LISTS = (
@@ -28,7 +28,9 @@ def migrate(url, *words):
 
 
 def connect(url):
-    return closing(ConnectionHandler({"default": database_of(url, connections_max=2)})["default"])
+    return closing(
+        ConnectionHandler({"default": database_settings(url, connections_max=2)})["default"]
+    )
 
 
 def describe(url):

@@ -158,7 +158,7 @@ def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
 
 def test_concurrently_changed_row_is_read_again(s3, alone, monkeypatch):
     change_key(alone)
-    key, renew = AccessKey.objects.get(), secretbox.renew
+    key, renew = AccessKey.objects.get(), secretbox.reseal
     newest = secretbox.seal(b"changed meanwhile", purpose="access-key")
 
     def slow(token, *, purpose):
@@ -167,7 +167,7 @@ def test_concurrently_changed_row_is_read_again(s3, alone, monkeypatch):
             AccessKey.objects.update(sealed_secret=newest)
         return made
 
-    monkeypatch.setattr(secretbox, "renew", slow)
+    monkeypatch.setattr(secretbox, "reseal", slow)
     assert reseal()[1] == 0
     assert AccessKey.objects.get().sealed_secret == newest
 
@@ -186,10 +186,10 @@ def test_undecryptable_values_are_reported(s3, alone):
 def test_join_grant_is_reencrypted_with_new_key(alone):
     directory, sealed = alone.RS3GW_DATA_DIR, join_grant.seal("s" * 40, alone.SECRET_KEY)
     given = join_grant.Grant(region="r", cluster_id="c", sealed_secret=sealed, seed_nodes=())
-    join_grant.keep(directory, given)
+    join_grant.save(directory, given)
     change_key(alone)
 
-    join_grant.renew(directory)
+    join_grant.reseal(directory)
 
     assert join_grant.load(directory).secret(alone.SECRET_KEY) == "s" * 40
 

@@ -58,7 +58,7 @@ def test_node_with_refused_join_does_not_start(monkeypatch):
 def test_worker_waits_for_the_web_process(monkeypatch, settings):
     given = join_grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
     monkeypatch.setattr(
-        token_startup.clock, "sleep", lambda _: join_grant.keep(settings.RS3GW_DATA_DIR, given)
+        token_startup.clock, "sleep", lambda _: join_grant.save(settings.RS3GW_DATA_DIR, given)
     )
 
     with pytest.raises(Replaced):

@@ -5,11 +5,11 @@ from contextlib import closing
 
 from django.db.utils import ConnectionHandler
 
-from rs3gw.common.environment.database_url import database_of
+from rs3gw.common.environment.database_url import database_settings
 
 
 def test_write_with_returning_is_committed_before_its_rows_are_fetched(tmp_path, django_db_blocker):
-    found = database_of(f"sqlite:///{tmp_path}/own", connections_max=2)
+    found = database_settings(f"sqlite:///{tmp_path}/own", connections_max=2)
     with (
         django_db_blocker.unblock(),
         closing(ConnectionHandler({"default": found})["default"]) as own,

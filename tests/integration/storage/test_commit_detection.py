@@ -15,21 +15,21 @@ def write(address):
 
 @pytest.mark.django_db(transaction=True)
 def test_commit_marker_changes_on_commit_by_any_connection():
-    before = database.mark()
+    before = database.commit_marker()
     assert before is not None
     assert SeedContact.objects.count() == 0
-    assert database.mark() == before
+    assert database.commit_marker() == before
     write("one:1")
-    after_own = database.mark()
+    after_own = database.commit_marker()
     assert after_own != before
     commit.run(lambda: write("two:1"))
-    assert database.mark() not in {before, after_own}
+    assert database.commit_marker() not in {before, after_own}
 
 
 @pytest.mark.django_db(transaction=True)
 def test_commit_marker_is_none_inside_transaction():
     with transaction.atomic():
-        assert database.mark() is None
+        assert database.commit_marker() is None
 
 
 @pytest.mark.django_db(transaction=True)

@@ -12,7 +12,7 @@ from replication.log.errors import DestinationRefused
 from replication.regions.s3_endpoints.endpoint_client import Access, open_client
 from replication.regions.s3_endpoints.errors import translated
 from rs3gw.common import allowed_addresses
-from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_of
+from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.s3_client.multipart_upload import upload_in_parts
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
@@ -92,9 +92,9 @@ def test_body_store_sends_nothing_to_a_metadata_service(server, settings, monkey
 
 def test_private_and_link_local_hosts_are_not_metadata_services():
     for address in ("10.0.0.5", "192.168.1.2", "fd12::5", "169.254.1.2", "fe80::1%eth0"):
-        assert refusal_of(address, [LINK_LOCAL_EXCEPT_METADATA]) == ""
+        assert refusal_reason(address, [LINK_LOCAL_EXCEPT_METADATA]) == ""
     for address in allowed_addresses.METADATA_SERVICES:
-        assert refusal_of(str(address), [LINK_LOCAL_EXCEPT_METADATA])
+        assert refusal_reason(str(address), [LINK_LOCAL_EXCEPT_METADATA])
 
 
 @pytest.mark.parametrize("status", [200, 403])

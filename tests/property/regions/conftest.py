@@ -40,7 +40,7 @@ def _one_thread(monkeypatch):
     monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
     monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
     # It watches the file of the test database, which no site uses.
-    monkeypatch.setattr(database, "mark", lambda: None)
+    monkeypatch.setattr(database, "commit_marker", lambda: None)
     get = Expiring.get
     monkeypatch.setattr(Expiring, "get", lambda value: value.forget() or get(value))
     app.conf.task_always_eager = app.conf.task_eager_propagates = True

@@ -5,7 +5,7 @@ import hashlib
 import pytest
 
 from rs3gw.backup.core import records
-from rs3gw.backup.core.records import BackupBroken, Writer, read
+from rs3gw.backup.core.records import BackupDamaged, Writer, read
 
 BODY = b"bytes of an object"
 SHA256 = hashlib.sha256(BODY).hexdigest()
@@ -41,7 +41,7 @@ def test_records_round_trip_with_any_read_size():
 @pytest.mark.parametrize("name", ["../../etc/cron.d/evil", "/etc/passwd", SHA256[:-1], "a/../b"])
 def test_body_name_must_be_hash_and_not_path(name):
     taker = RecordCollector()
-    with pytest.raises(BackupBroken, match="not a SHA-256 hash"):
+    with pytest.raises(BackupDamaged, match="not a SHA-256 hash"):
         read(written(sha256=name), taker)
     assert taker.bodies == {}
 
@@ -58,5 +58,5 @@ def test_missing_reordered_or_oversized_parts_are_detected():
         [parts[0], records._HEAD.pack(records.ROWS, 2**32 - 1), b"x" * 100],
         [parts[0], records._HEAD.pack(records.ROWS, 4), b"rows"],
     ):
-        with pytest.raises(BackupBroken):
+        with pytest.raises(BackupDamaged):
             read(wrong, RecordCollector())

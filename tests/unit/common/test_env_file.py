@@ -9,7 +9,7 @@ import pytest
 
 from rs3gw.backup import keys
 from rs3gw.common.environment import env, env_file
-from rs3gw.common.management_command import secret_in
+from rs3gw.common.management_command import read_secret
 
 ROOT = Path(__file__).resolve().parents[3]
 SECRET = "pa$$word #1 'x' and 32 bytes or more"
@@ -69,7 +69,7 @@ def test_secret_is_same_regardless_of_editor_encoding(editor, tmp_path, monkeypa
     file.write_bytes(SAVED[editor])
     monkeypatch.setenv("RS3GW_TRIED_FILE", str(file))
     assert env.envsecret("RS3GW_TRIED") == SECRET
-    assert secret_in(str(file)) == SECRET
+    assert read_secret(str(file)) == SECRET
     assert keys.read_key(str(file), "").secret == SECRET
 
 

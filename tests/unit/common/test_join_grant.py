@@ -27,7 +27,7 @@ def given(tmp_path):
         sealed_secret=join_grant.seal(SECRET, KEY),
         seed_nodes=("node-2:9001",),
     )
-    join_grant.keep(tmp_path, made)
+    join_grant.save(tmp_path, made)
     return made
 
 
@@ -43,7 +43,7 @@ def _settings(data_dir, **more):
 
 
 def test_grant_file_is_owner_only_and_decrypts_with_same_key(tmp_path, given):
-    assert join_grant.is_kept(tmp_path)
+    assert join_grant.exists(tmp_path)
     found = join_grant.load(tmp_path)
 
     assert found == given
@@ -55,7 +55,7 @@ def test_grant_file_is_owner_only_and_decrypts_with_same_key(tmp_path, given):
 
 def test_node_not_joined_by_token_has_no_grant(tmp_path):
     assert join_grant.load(tmp_path) is None
-    assert not join_grant.is_kept(tmp_path)
+    assert not join_grant.exists(tmp_path)
 
 
 def test_corrupt_grant_file_stops_startup(tmp_path):

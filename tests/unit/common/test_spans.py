@@ -50,7 +50,7 @@ def collector():
 def test_tracing_sdk_is_not_imported_without_collector(monkeypatch):
     monkeypatch.setattr(spans, "import_string", pytest.fail)
     request_ids.begin()
-    spans.of_request("S3 PutObject", 200, clock.monotonic(), {})
+    spans.export_request("S3 PutObject", 200, clock.monotonic(), {})
     assert spans.exporter() is None
 
 
@@ -71,16 +71,16 @@ def test_collector_receives_request_delivery_and_apply_spans(monkeypatch, collec
 
     request = request_ids.begin()
     event_id = request_ids.new_event_id()
-    spans.of_request("S3 PutObject", 503, started, {"key": "a", "error": ""})
+    spans.export_request("S3 PutObject", 503, started, {"key": "a", "error": ""})
     batch = request_ids.begin()
     told = request_ids.trace_parent()
-    spans.of_batch("changes delivered", [event_id], started, {"destination": "node-2"})
+    spans.export_batch("changes delivered", [event_id], started, {"destination": "node-2"})
     request_ids.begin()
     request_ids.resume(told)
     known = {"sender": "node-1", "outcomes": {"applied": 1}}
-    spans.of_batch("changes arrived", [event_id], started, known)
+    spans.export_batch("changes arrived", [event_id], started, known)
     request_ids.begin(PARENT)
-    spans.of_request("S3 GetObject", 200, started, {})
+    spans.export_request("S3 GetObject", 200, started, {})
     spans.exporter().provider.shutdown()
 
     taken = [ExportTraceServiceRequest.FromString(body) for body in collector.bodies]

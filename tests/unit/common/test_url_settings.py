@@ -3,7 +3,7 @@
 import pytest
 
 from rs3gw.common.environment import urls
-from rs3gw.common.environment.database_url import database_of
+from rs3gw.common.environment.database_url import database_settings
 from rs3gw.common.errors import SettingError
 
 
@@ -57,5 +57,5 @@ def test_invalid_url_is_refused_without_revealing_password(read, given, advice):
 )
 def test_invalid_database_url_is_refused_without_revealing_password(url):
     with pytest.raises(SettingError, match="RS3GW_DATABASE_URL") as refused:
-        database_of(url, connections_max=2)
+        database_settings(url, connections_max=2)
     assert "sesame" not in refused.value.message

@@ -16,7 +16,7 @@ def test_empty_table_has_header():
 
 def test_nested_fields_are_indented():
     answer = {"region": "us-east-1", "health": {"nodes": 3}, "ok": True, "notes": ["a", "b"]}
-    assert list(printing.facts(answer)) == [
+    assert list(printing.field_lines(answer)) == [
         "region  us-east-1",
         "health:",
         "  nodes  3",
@@ -27,7 +27,7 @@ def test_nested_fields_are_indented():
 
 def test_list_of_objects_prints_as_table():
     answer = {"verdict": "ok", "checks": [{"title": "Clock", "found": "0 s behind"}]}
-    assert list(printing.facts(answer)) == [
+    assert list(printing.field_lines(answer)) == [
         "verdict  ok",
         "checks:",
         "  TITLE  FOUND",
@@ -36,8 +36,8 @@ def test_list_of_objects_prints_as_table():
 
 
 def test_terminal_control_characters_from_node_are_neutralized():
-    assert "\x1b" not in printing.cell("\x1b[2Jgone")
-    assert "\n" not in printing.cell(["a\nb"])
+    assert "\x1b" not in printing.format_cell("\x1b[2Jgone")
+    assert "\n" not in printing.format_cell(["a\nb"])
 
 
 def test_plan_shows_old_and_new_values():
@@ -60,5 +60,5 @@ def test_plan_shows_old_and_new_values():
 
 
 def test_object_in_a_cell_is_shown():
-    assert printing.cell({"prefix": "logs/"}) == '{"prefix": "logs/"}'
-    assert printing.cell({}) == "-"
+    assert printing.format_cell({"prefix": "logs/"}) == '{"prefix": "logs/"}'
+    assert printing.format_cell({}) == "-"

@@ -42,7 +42,7 @@ def clocks(monkeypatch):
 def committed(monkeypatch):
     """A stub of the database state: a list whose length changes with a commit."""
     found = []
-    monkeypatch.setattr(database, "mark", lambda: len(found))
+    monkeypatch.setattr(database, "commit_marker", lambda: len(found))
     monkeypatch.setattr(database, "release_connections", lambda: None)
     return found
 
@@ -127,7 +127,7 @@ def test_hanging_tasks_run_once_and_do_not_starve_the_others(application, clocks
 
 
 def test_task_runs_when_the_database_is_down(beat, clocks, runs, monkeypatch):
-    monkeypatch.setattr(database, "mark", lambda: 1 / 0)
+    monkeypatch.setattr(database, "commit_marker", lambda: 1 / 0)
     pass_time(beat, clocks, 10)
     assert len(runs) == 2
 

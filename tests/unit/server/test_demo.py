@@ -26,7 +26,7 @@ def demo_settings(tmp_path, monkeypatch):
 
 
 def variables_after(line):
-    demo_node.adopt(line.split())
+    demo_node.use_node_settings(line.split())
     return {name: value for name, value in os.environ.items() if name.startswith("RS3GW_")}
 
 
@@ -61,7 +61,7 @@ def test_demo_shell_never_uses_systemd_node(demo_settings, is_activated, calls):
         os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
     with (
         mock.patch("sys.argv", ["rs3gw", "backup", "restore", "file"]),
-        mock.patch.object(systemd_node, "adopt") as adopt,
+        mock.patch.object(systemd_node, "use_node_settings") as adopt,
         mock.patch.object(offline_commands, "drop_settings", side_effect=SystemExit),
         pytest.raises(SystemExit),
     ):
@@ -86,7 +86,7 @@ def test_shell_of_deleted_demo_prints_advice(demo_settings):
     os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
     demo_settings.unlink()
     with pytest.raises(SystemExit, match="Start the demo again"):
-        demo_node.adopt(["sync"])
+        demo_node.use_node_settings(["sync"])
 
 
 def test_writes_use_the_first_node_that_answers_and_a_fixed_set_of_keys():

@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 from rs3gw.audit import services
 from rs3gw.audit.api.views import AuditSerializer, FindingSerializer
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.typed_arguments import Number
 
 COLUMNS = ("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION")
@@ -22,8 +22,8 @@ class Command(ReportCommand):
         actions = parser.add_subparsers(dest="action", required=True)
         newest = actions.add_parser("list", help="the newest entries")
         newest.add_argument("--limit", type=Number(), default=50, help="maximum number to list")
-        add_json(newest)
-        add_json(
+        add_json_option(newest)
+        add_json_option(
             actions.add_parser("check", help="exit code 1 if entries were changed or are missing")
         )
         actions.add_parser("export", help="all entries, oldest first, one JSON object per line")

@@ -15,7 +15,7 @@ from rs3gw.backup import opening, services
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.backup.services import Summary
 from rs3gw.common import confirmation
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.units import format_bytes
 
 UNCONFIRMED = (
@@ -55,7 +55,7 @@ class Command(ReportCommand):
         for action in (create, verify, open_action, restore, secrets):
             action.add_argument("--key-file", default="")
             action.add_argument("--passphrase-file", default="")
-            add_json(action)
+            add_json_option(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
         key = read_key(options["key_file"], options["passphrase_file"])
@@ -75,7 +75,7 @@ class Command(ReportCommand):
                 self._show_summary("The node is restored. Start it", summary)
                 self.progress(UNCONFIRMED)
             else:
-                secrets = services.secrets_in(file, key)
+                secrets = services.read_secrets(file, key)
                 paths = services.write_secrets(secrets, Path(options["output"]))
                 self.show({"files": paths}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
 
@@ -94,8 +94,8 @@ class Command(ReportCommand):
                 signal.signal(number, _interrupt)
         self.progress("Restoring the backup into a temporary folder.")
         where = {"port": options["port"], "parent": options["dir"]}
-        with opening.opened(options["file"], key, **where) as (backup, server):
-            self.show(asdict(backup), _how_to_use(backup))
+        with opening.serve_backup(options["file"], key, **where) as (backup, server):
+            self.show(asdict(backup), _usage_lines(backup))
             self.stdout.flush()
             if server.wait():
                 raise CommandError(f"The node has stopped: {opening.last_output(backup.directory)}")
@@ -122,7 +122,7 @@ def _interrupt(*_: object) -> None:
     raise KeyboardInterrupt
 
 
-def _how_to_use(backup: opening.OpenBackup) -> Iterator[str]:
+def _usage_lines(backup: opening.OpenBackup) -> Iterator[str]:
     yield f"The backup of {backup.node_id} from {backup.created_at} is open. {confirmation.EFFECT}"
     if not backup.has_bodies:
         yield "It has no objects, because it was made without --with-bodies."

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 
 from rs3gw.backup import confirming
 from rs3gw.common import confirmation
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, confirm
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, confirm
 
 
 class Command(ReportCommand):
@@ -25,14 +25,14 @@ class Command(ReportCommand):
         parser.add_argument(
             "--force", action="store_true", help="confirm although the original still answers"
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         before = confirming.status()
         if before.is_confirmed or options["dry_run"]:
-            self.show(asdict(before), _lines(before))
+            self.show(asdict(before), _status_lines(before))
             return
-        self.progress(*_lines(before))
+        self.progress(*_status_lines(before))
         if not options["yes"]:
             if not sys.stdin.isatty():
                 raise CommandError("Nothing was changed. Add --yes to confirm this node.")
@@ -41,7 +41,7 @@ class Command(ReportCommand):
         self.show({**asdict(before), "is_confirmed": True}, [f"{before.node_id} is confirmed."])
 
 
-def _lines(status: confirming.Status) -> Iterator[str]:
+def _status_lines(status: confirming.Status) -> Iterator[str]:
     if status.is_confirmed:
         yield f"{status.node_id} is confirmed."
         return

@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 
 from rs3gw.common import identity
 from rs3gw.common.environment import env
-from rs3gw.common.management_command import ReportCommand, add_json, confirm
+from rs3gw.common.management_command import ReportCommand, add_json_option, confirm
 from rs3gw.common.text_files import UnreadableFile, read_text
 from rs3gw.config import services
 from rs3gw.config.api import PlanSerializer
@@ -41,7 +41,7 @@ class Command(ReportCommand):
             )
         apply.add_argument("--yes", action="store_true", help="do not ask for confirmation")
         for action in (export, plan, apply):
-            add_json(action)
+            add_json_option(action)
 
     def run_from_argv(self, argv: list[str]) -> None:
         """Exit with status 1 on wrong options, because 2 means that there are changes."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SETTING_RATE
 from rs3gw.minio import services
@@ -48,12 +48,12 @@ class Command(ReportCommand):
             metavar="RATE",
             help="for each bucket, such as 20MiB/s",
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         order = Order(
             **{name: options[name] for name in AS_GIVEN},
-            secret_key=secret_in(options["secret_key_file"]),
+            secret_key=read_secret(options["secret_key_file"]),
             bucket_export=_read(options["bucket_export"]),
             iam_export=_read(options["iam_export"]) if options["iam_export"] else b"",
             bytes_per_second=options["limit"],

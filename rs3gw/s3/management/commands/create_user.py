@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import identity
-from rs3gw.common.management_command import ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import ReportCommand, add_json_option, read_secret
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
 
@@ -33,11 +33,11 @@ class Command(ReportCommand):
         secret.add_argument(
             "--secret-key", help="the secret key itself, which other users of this machine can see"
         )
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["secret_key_file"] is not None:
-            options["secret_key"] = secret_in(options["secret_key_file"])
+            options["secret_key"] = read_secret(options["secret_key_file"])
         if options["secret_key"] is not None and options["access_key"] is None:
             raise CommandError("A secret key needs the --access-key that it belongs to.")
         identity.load()

@@ -7,7 +7,7 @@ from django.core.management.commands.check import Command as DjangosCheck
 
 from replication.management.commands.region_test import check_lines
 from replication.regions.core.region_checks import Verdict, worst
-from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.server import upgrade
 
 
@@ -20,7 +20,7 @@ class Command(ReportCommand, DjangosCheck):
     def add_arguments(self, parser: CommandParser) -> None:
         DjangosCheck.add_arguments(self, parser)
         parser.add_argument("--upgrade", action="store_true", help="what an upgrade would do")
-        add_json(parser)
+        add_json_option(parser)
 
     def handle(self, *app_labels: Any, **options: Any) -> None:
         if not options["upgrade"]:

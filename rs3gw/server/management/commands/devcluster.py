@@ -10,7 +10,7 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import clock
-from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.stopping import POLL_SECONDS, StopSignals
 from rs3gw.server.devcluster import control, demo, trickle
 from rs3gw.server.devcluster.node_layout import Options, parse_topology
@@ -37,7 +37,7 @@ class Command(ReportCommand):
         parser.add_argument("action", choices=ACTIONS)
         parser.add_argument("--dir", required=True, type=Path, help="data directory")
         parser.add_argument("--node", default="", help="one node; default: all")
-        add_json(parser)
+        add_json_option(parser)
         parser.add_argument("--topology", default="us-east-1:3,eu-west-1:1")
         parser.add_argument("--base-port", type=int, default=9000)
         parser.add_argument("--mode", choices=["async", "quorum", "sync"], default="quorum")
@@ -68,7 +68,7 @@ class Command(ReportCommand):
         except KeyboardInterrupt:
             raise CommandError("interrupted", returncode=128 + signal.SIGINT) from None
 
-    def _chosen(self, state: State, options: dict[str, Any]) -> list[Node]:
+    def _selected_nodes(self, state: State, options: dict[str, Any]) -> list[Node]:
         name = options["node"]
         nodes = [node for node in state["nodes"] if name in ("", node["node_id"])]
         if not nodes:
@@ -87,7 +87,7 @@ class Command(ReportCommand):
             return
         with contextlib.ExitStack() as stack:
             if options["samples"] and not options["no_writes"]:
-                stack.enter_context(trickle.running(state))
+                stack.enter_context(trickle.background_writes(state))
                 self.progress("A sample application keeps writing; --no-writes turns that off.")
             is_interrupted = self._wait_for_stop(directory)
         if is_interrupted:
@@ -165,7 +165,7 @@ class Command(ReportCommand):
         state = load(directory)
         threads = [
             threading.Thread(target=control.stop_node, args=(node,), kwargs={"gracefully": True})
-            for node in self._chosen(state, options)
+            for node in self._selected_nodes(state, options)
         ]
         for thread in threads:
             thread.start()
@@ -180,21 +180,21 @@ class Command(ReportCommand):
         self.show(report, table(COLUMNS, map(_cells, report["nodes"])))
 
     def _kill(self, directory: Path, options: dict[str, Any]) -> None:
-        for node in self._chosen(load(directory), options):
+        for node in self._selected_nodes(load(directory), options):
             control.stop_node(node, gracefully=False)
 
     def _pause(self, directory: Path, options: dict[str, Any]) -> None:
-        for node in self._chosen(load(directory), options):
+        for node in self._selected_nodes(load(directory), options):
             control.send_signal(node, signal.SIGSTOP)
 
     def _resume(self, directory: Path, options: dict[str, Any]) -> None:
-        for node in self._chosen(load(directory), options):
+        for node in self._selected_nodes(load(directory), options):
             control.send_signal(node, signal.SIGCONT)
 
     def _restart(self, directory: Path, options: dict[str, Any]) -> None:
         state = load(directory)
         # One after the other, so that the others answer meanwhile.
-        for node in self._chosen(state, options):
+        for node in self._selected_nodes(state, options):
             control.stop_node(node, gracefully=True)
             node["pids"] = {}
             control.prepare_databases(state, directory)

@@ -49,7 +49,7 @@ class Command(BaseCommand):
             certificates.check()
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
-            data_location.hold()
+            data_location.lock_as_served()
             _run_in_child(_join)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
@@ -112,7 +112,7 @@ def _run_in_child(work: Callable[[], None]) -> None:
 def _join() -> None:
     first_start.join_cluster()
     if not settings.RS3GW_CLUSTER_ENABLED:
-        first_buckets.make()
+        first_buckets.create_missing()
 
 
 def _run_worker(server: HttpServer) -> None:
@@ -121,5 +121,5 @@ def _run_worker(server: HttpServer) -> None:
     connection.settings_dict["OPTIONS"] = settings.WORKER_DATABASE["OPTIONS"]
     settings.LOGGING["formatters"]["json"]["process"] = "worker"
     logging.config.dictConfig(settings.LOGGING)
-    supervisor.accept_signals()
+    supervisor.unblock_signals()
     call_command("worker")

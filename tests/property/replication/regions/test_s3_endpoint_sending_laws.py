@@ -16,7 +16,7 @@ from replication.regions.s3_endpoints.core import (
     parse_identity,
     pieces_of,
 )
-from rs3gw.common.allowed_addresses import refusal_of
+from rs3gw.common.allowed_addresses import refusal_reason
 
 numbers = st.integers(0, 2**63 - 1)
 words = st.text("0123456789abcdef", max_size=64)
@@ -67,7 +67,7 @@ def test_pieces_cover_a_body_once_and_in_order(size_bytes):
 
 @given(st.ip_addresses(v=4))
 def test_ipv4_mapped_address_is_treated_like_ipv4(address):
-    assert bool(refusal_of(str(address), ())) == bool(refusal_of(f"::ffff:{address}", ()))
+    assert bool(refusal_reason(str(address), ())) == bool(refusal_reason(f"::ffff:{address}", ()))
 
 
 class World:

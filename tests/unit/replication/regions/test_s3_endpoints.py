@@ -12,7 +12,7 @@ from replication.log.sending.link_breakers import outcome_of
 from replication.regions.core.region_checks import Verdict, clock_check, worst
 from replication.regions.s3_endpoints.errors import classify, translated
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of
-from rs3gw.common.allowed_addresses import refusal_of
+from rs3gw.common.allowed_addresses import refusal_reason
 
 DATA = bytes(range(256)) * 10
 
@@ -127,7 +127,7 @@ def test_truncated_object_raises_instead_of_short_read():
     ],
 )
 def test_restricted_and_invalid_endpoint_addresses_are_refused(address, allowed, is_refused):
-    assert bool(refusal_of(address, allowed)) is is_refused
+    assert bool(refusal_reason(address, allowed)) is is_refused
 
 
 def test_clock_check_verdict_depends_on_skew():
