@@ -70,11 +70,9 @@ def put_channel(
     put_register(scope=CHANNEL_SCOPE, name=name, value=value, author=author)
 
 
-def put_standing(standing: Standing) -> None:
-    value = {name: getattr(standing, name) for name in _STANDING_FIELDS}
-    put_register(
-        scope=STANDING_SCOPE, name=f"{standing.rule}/{standing.node}/{standing.about}", value=value
-    )
+def put_standing(state: Standing) -> None:
+    value = {name: getattr(state, name) for name in _STANDING_FIELDS}
+    put_register(scope=STANDING_SCOPE, name=f"{state.rule}/{state.node}/{state.about}", value=value)
 
 
 def secrets_of(channel: AlertChannel) -> Mapping[str, Any]:

@@ -1,6 +1,6 @@
 """The mail server of the region, and sending through it.
 
-The one that an admin saved counts first, then this node's RS3GW_SMTP_URL, then another node's.
+Precedence: the server that an admin saved, then this node's RS3GW_SMTP_URL, then another node's.
 """
 
 from collections.abc import Mapping, Sequence
@@ -41,7 +41,7 @@ MISSING = "There is no mail server. Set one up under Alerts, or with RS3GW_SMTP_
 
 
 def saved() -> dict[str, Any]:
-    """Return what an admin saved, without the password; empty if nothing."""
+    """Return the saved server settings without the password; empty if there are none."""
     value = registers.read(MAIL_SCOPE, REGION)
     if value is None:
         return {}
@@ -55,7 +55,7 @@ def is_set_up() -> bool:
 
 
 def admin_url() -> str:
-    """Return where the readers of an alert reach the admin."""
+    """Return the admin URL for links in alerts."""
     return str(saved().get("admin_url") or f"{conf.s3_url()}/admin/")
 
 

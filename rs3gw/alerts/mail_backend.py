@@ -1,4 +1,4 @@
-"""Django's SMTP backend, with the authorities of `trust`, that reports every refused recipient."""
+"""Django's SMTP backend, with the CAs of `trust`, that reports every refused recipient."""
 
 import smtplib
 import ssl

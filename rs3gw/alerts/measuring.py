@@ -1,4 +1,4 @@
-"""Measures what the alert rules watch, and keeps the values of the last days."""
+"""Collects the measures of alert rules, and stores their recent history."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping

@@ -39,11 +39,11 @@ class Alert:
     """An alert that fires or fired, with its rule."""
 
     rule: Rule
-    standing: Standing
+    state: Standing
 
     @property
     def text(self) -> str:
-        return sentence(self.rule, self.standing)
+        return sentence(self.rule, self.state)
 
     @property
     def tone(self) -> str:
@@ -51,11 +51,11 @@ class Alert:
 
     @property
     def since(self) -> datetime:
-        return _moment(self.standing.since)
+        return _moment(self.state.since)
 
     @property
     def ended_at(self) -> datetime:
-        return _moment(self.standing.ended_at)
+        return _moment(self.state.ended_at)
 
     @property
     def is_muted(self) -> bool:
@@ -89,7 +89,7 @@ class RuleState:
 
     @property
     def value_text(self) -> str:
-        return format_value(self.rule.watched.unit, self.value)
+        return format_value(self.rule.measure_spec.unit, self.value)
 
     @property
     def muted_until(self) -> datetime | None:
@@ -98,7 +98,7 @@ class RuleState:
 
     @property
     def state(self) -> tuple[str, str]:
-        """Return a word for the state and its tone."""
+        """Return the state's label and tone."""
         if not self.rule.is_enabled:
             return "Off", "off"
         if self.firing:
@@ -118,7 +118,7 @@ class ChannelState:
 
     @property
     def state(self) -> tuple[str, str]:
-        """Return a word for the state and its tone."""
+        """Return the state's label and tone."""
         if not self.channel.is_enabled:
             return "Off", "off"
         if self.error:
@@ -182,13 +182,11 @@ def firing(known: Sequence[Rule] | None = None) -> list[Alert]:
     alerts = _with_rules(standings(), rules() if known is None else known)
     values, measured_here = measuring.current() if alerts else {}, ("", identity.load().node_id)
     for index, alert in enumerate(alerts):
-        value = values.get((alert.rule.measure, alert.standing.about))
-        if value and alert.standing.node in measured_here:
-            alerts[index] = replace(alert, standing=replace(alert.standing, value=value))
+        value = values.get((alert.rule.measure, alert.state.about))
+        if value and alert.state.node in measured_here:
+            alerts[index] = replace(alert, state=replace(alert.state, value=value))
     order = list(TONES)
-    return sorted(
-        alerts, key=lambda alert: (order.index(alert.rule.severity), alert.standing.since)
-    )
+    return sorted(alerts, key=lambda alert: (order.index(alert.rule.severity), alert.state.since))
 
 
 def ended(known: Sequence[Rule]) -> list[Alert]:
@@ -200,9 +198,7 @@ def ended(known: Sequence[Rule]) -> list[Alert]:
 def _with_rules(alerts: Sequence[Standing], known: Sequence[Rule]) -> list[Alert]:
     by_name = {rule.name: rule for rule in known}
     return [
-        Alert(rule=by_name[standing.rule], standing=standing)
-        for standing in alerts
-        if standing.rule in by_name
+        Alert(rule=by_name[state.rule], state=state) for state in alerts if state.rule in by_name
     ]
 
 

@@ -46,7 +46,7 @@ def delete_rule(name: str, *, author: str) -> None:
 
 
 def mute(name: str, *, seconds: float, author: str) -> Rule:
-    """Notify nobody of a rule for up to 90 days; 0 seconds unmutes it."""
+    """Suppress a rule's notifications for up to 90 days; 0 seconds unmutes it."""
     if not 0 <= seconds <= MUTE_SECONDS_MAX:
         raise AlertError("A rule can be muted for up to 90 days; 0 seconds unmutes it.")
     until = clock.now() + seconds if seconds else 0.0

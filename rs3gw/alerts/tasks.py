@@ -49,10 +49,10 @@ def _evaluate(values: Mapping[Key, float]) -> None:
     rules = {rule.name: rule for rule in facts.rules}
     for step in decide(facts, now):
         if step.notification is not None:
-            rule = rules[step.standing.rule]
+            rule = rules[step.state.rule]
             sending.queue(rule, step, selectors.listeners(rule, selectors.channels()), now)
         try:
-            alert_registers.put_standing(step.standing)
+            alert_registers.put_standing(step.state)
         except Rs3gwError as error:
             # The next round decides the same again, and its message has the same id.
             logger.warning("an alert cannot be replicated now: %s", error.message)
@@ -74,7 +74,7 @@ def _facts(values: Mapping[Key, float], now: float) -> Facts:
     """Return the input of `decide`. History is read only for rules that may fire or end."""
     rules, channels, firing = selectors.rules(), selectors.channels(), selectors.standings()
     own_id, routable = identity.load().node_id, [node.node_id for node in cluster.routable()]
-    names = {standing.rule for standing in firing}
+    names = {state.rule for state in firing}
     for (measure, _), value in values.items():
         names.update(r.name for r in rules if r.measure == measure and value > r.threshold)
     relevant = [rule for rule in rules if rule.name in names]
@@ -87,5 +87,5 @@ def _facts(values: Mapping[Key, float], now: float) -> Facts:
         rules=rules,
         with_channels={rule.name for rule in rules if selectors.listeners(rule, channels)},
         spans=measuring.spans({rule.measure for rule in relevant}, since=since),
-        standings=firing,
+        states=firing,
     )

@@ -1,4 +1,4 @@
-"""Records what management commands change."""
+"""Records the changes of management commands in the audit log."""
 
 import getpass
 import os
@@ -14,7 +14,7 @@ ALWAYS_RECORDED = frozenset({"changepassword", "createsuperuser"})
 
 
 def system_user() -> str:
-    """Return who runs this process; in a container, its uid may have no name."""
+    """Return the OS user of this process; in a container, its uid may have no name."""
     try:
         return getpass.getuser()
     except (KeyError, OSError):

@@ -24,7 +24,7 @@ ACTION_MAX = 255
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Action:
-    """What to record.
+    """An action to record.
 
     Attributes:
         who: Name of the person, "" if unknown.

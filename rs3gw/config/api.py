@@ -115,8 +115,8 @@ class ApplyView(APIView):
     def post(self, request: Request, data: Data) -> Plan:
         """Apply a configuration, and return the changes."""
         plan = _plan(data)
-        for section, right in services.rights_for(plan).items():
-            if not has_right(request, right):
+        for section, permission in services.rights_for(plan).items():
+            if not has_right(request, permission):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
         services.apply(plan, secret_of=data["secrets"].get, author=request.user.get_username())
         return plan

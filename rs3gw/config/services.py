@@ -46,10 +46,10 @@ class ApplyStopped(Rs3gwError):
 
 
 def export() -> dict[str, Any]:
-    """Return the configuration, without secrets, default values, and what has lost its bucket."""
+    """Return the configuration, without secrets, default values, or objects of deleted buckets."""
     current = _current()
     for kind, section in _SECTIONS.items():
-        lost = section.lost()
+        lost = section.orphaned()
         current[kind] = {name: fields for name, fields in current[kind].items() if name not in lost}
     return {REGION: settings.RS3GW_REGION, **write_document(current, KINDS)}
 
@@ -83,13 +83,13 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
 
 
 def _without_effect(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:
-    """Name the objects of a file whose bucket's name belongs to another account after the plan."""
+    """Warn of objects whose bucket name belongs to another account after the plan."""
     buckets = with_changes(current, planned.changes)["buckets"]
     changes = {(change.kind.section, change.name): change for change in planned.changes}
     for kind, objects in wanted.items():
         section = _SECTIONS[kind]
         for name in sorted(objects.keys() & current[kind].keys()):
-            bucket, owner = section.made_for(changes.get((kind, name)), name) or ("", "")
+            bucket, owner = section.bound_to(changes.get((kind, name)), name) or ("", "")
             if owner and bucket in buckets and buckets[bucket]["owner"] != owner:
                 yield (
                     f"The {section.kind.noun} {name} has no effect: it was made for the bucket "
@@ -108,9 +108,9 @@ def plan_file(text: str, *, is_pruning: bool = False) -> Plan:
 
 
 def rights_for(wanted: Plan) -> dict[str, str]:
-    """Return the rights that a plan needs, by section."""
+    """Return the permissions that a plan needs, by section."""
     sections = [_SECTIONS[change.kind.section] for change in wanted.changes]
-    return {section.kind.section: section.right for section in sections}
+    return {section.kind.section: section.permission for section in sections}
 
 
 def apply(

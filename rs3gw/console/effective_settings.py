@@ -35,7 +35,7 @@ _LINK = re.compile(r"\[([^\]]+)\]\([^)\s]+\)")
 class Setting:
     """One setting of this node.
 
-    `meaning` is its description in the manual, where code stands between backticks.
+    `meaning` is its description in the manual, with code in backticks.
     """
 
     name: str
@@ -72,7 +72,7 @@ def _limit(row: BandwidthLimit) -> dict[str, object]:
 
 
 def _buckets_with_settings() -> list[dict[str, object]]:
-    """Return the buckets with a backpressure or a strategy for conflicts of their own."""
+    """Return the buckets that override the backpressure or the conflict strategy."""
     rows = Register.objects.filter(
         scope__startswith="bucket:", name="backpressure", is_deleted=False
     )

@@ -1,4 +1,4 @@
-"""The 403 and 404 answers of the admin and the REST API."""
+"""The 403 and 404 responses of the admin and the REST API."""
 
 from django.contrib import admin
 from django.http import HttpRequest, HttpResponse, JsonResponse

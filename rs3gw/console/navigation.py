@@ -1,4 +1,4 @@
-"""The left column of the admin, and the page "Inner workings" with lists that are seldom needed."""
+"""The sidebar of the admin, and the page "Inner workings" with lists that are seldom needed."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from rs3gw.alerts import selectors as alerts
 from rs3gw.common.web.pages import page, respond
 
 COUNT_MAX = 99
-# Sections that count what waits for a decision there, by the name of the model.
+# Sections that show a count of pending decisions, by model name.
 DECISIONS = {
     "conflictrecord": "admin:storage_conflictrecord_changelist",
     "deletehold": "admin:replication_deletehold_changelist",
@@ -23,7 +23,7 @@ DECISIONS = {
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """A link of the left column; `waiting` counts what needs a decision there."""
+    """A sidebar link; `waiting` counts the pending decisions on its page."""
 
     label: str
     url: str
@@ -40,7 +40,7 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A section of the left column.
+    """A section of the sidebar.
 
     It is highlighted on its `subpages` too. One that is `is_quiet` appears only while something
     waits there, or while it is open.
@@ -56,7 +56,7 @@ class Section:
 
 @dataclass(frozen=True, slots=True)
 class InnerList:
-    """A list that shows how the product works inside."""
+    """An admin list of internal state."""
 
     label: str
     model: str
@@ -233,7 +233,7 @@ SECTIONS = {
 
 
 def open_decisions() -> dict[str, int]:
-    """Return how much waits for a person, by the page where it is decided."""
+    """Return the number of pending decisions, by admin page."""
     undecided = failures.pending_decision_counts()
     return {
         "admin:alerts": alerts.firing_count(),
@@ -243,7 +243,7 @@ def open_decisions() -> dict[str, int]:
 
 
 def groups(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]) -> list[Group]:
-    """Return the left column for a path. `waiting` is what `open_decisions` returns."""
+    """Return the sidebar for a path. `waiting` is what `open_decisions` returns."""
     current = _current(path)
     column = []
     for title, members in SECTIONS.items():

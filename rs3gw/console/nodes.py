@@ -93,7 +93,7 @@ class Disk:
         return int(100 * disk_space.used_share(self.free_bytes, self.total_bytes))
 
     @property
-    def is_scarce(self) -> bool:
+    def is_nearly_full(self) -> bool:
         return self.used_percent > 100 - SCARCE_PERCENT
 
 
@@ -308,13 +308,13 @@ def _disk_tile(rows: Sequence[Row]) -> Tile:
         label="Fullest disk",
         value=f"{used_percent} %",
         detail=f"{name}, {format_bytes(disk.free_bytes)} free",
-        tone="bad" if disk.is_scarce else "off",
+        tone="bad" if disk.is_nearly_full else "off",
     )
 
 
 @page("nodes/<str:node_id>/<str:step>/", "node-step")
 def take_step(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
-    """Show the effects of a step, and take it when it was confirmed."""
+    """Show the effects of a step (drain, remove, ...), and run it once confirmed."""
     if step not in list(Step):
         raise Http404("There is no such step.")
     wanted = Step(step)
@@ -360,7 +360,7 @@ def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
 @require_POST
 @permission_required("cluster.change_jointoken", raise_exception=True)
 def decide(request: HttpRequest, action: str) -> HttpResponse:
-    """Approve or refuse a new node that waits."""
+    """Approve or refuse a pending join request."""
     if action not in NEWCOMER_STEPS:
         raise Http404("There is no such step.")
     change, success = NEWCOMER_STEPS[action]

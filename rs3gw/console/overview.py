@@ -1,4 +1,4 @@
-"""The overview: is the data where it should be, and what needs a person.
+"""The overview page: replication health, and problems that need an operator.
 
 Its cost does not grow with the number of waiting changes: there may be very many.
 """
@@ -267,13 +267,13 @@ def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Findin
         for alert in alerts.firing()
         if not alert.is_muted
         and re.sub(r"\d+ %", "", alert.text) not in headlines
-        and (alert.rule.measure, alert.standing.about) not in paused
-        and not (alert.rule.watched.is_on_overview and alert.standing.node in this_node)
+        and (alert.rule.measure, alert.state.about) not in paused
+        and not (alert.rule.measure_spec.is_on_overview and alert.state.node in this_node)
     ]
 
 
 def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
-    """Return which rule misses its target most, "" if none does."""
+    """Describe the rule that misses its RPO target most, "" if none does."""
     if not late:
         return ""
     worst = late[0]
@@ -285,7 +285,7 @@ def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
 
 
 def _pressure() -> str:
-    """Return what applications notice of nodes that are behind, "" for nothing."""
+    """Describe how backpressure affects writes; "" if there is none."""
     waiting = member_backlog.current()
     decision = decide_backpressure(waiting, member_backlog.default_limits())
     if not decision.exceeds_soft_limit:

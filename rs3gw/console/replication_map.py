@@ -1,4 +1,4 @@
-"""Collects the places and routes of the replication map."""
+"""Collects the places (regions or nodes) and routes of the replication map."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

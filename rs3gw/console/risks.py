@@ -132,7 +132,7 @@ def _majority() -> Iterator[Finding]:
 
 def _space() -> Iterator[Finding]:
     for node in cluster.registered():
-        if (disk := nodes.disk_of(node)) and disk.is_scarce:
+        if (disk := nodes.disk_of(node)) and disk.is_nearly_full:
             headline = f"The disk of {node.node_id} is {disk.used_percent} % full"
             detail = f"{format_bytes(disk.free_bytes)} are free. Delete objects, or add a node."
             yield Finding("bad", headline, detail, [OPEN_NODES])

@@ -16,7 +16,7 @@ from rs3gw.monitoring.core.state_facts import LinkFacts
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tile:
-    """A number with a label, a detail, and what it is compared with (`note`)."""
+    """A number with a label, a detail, and a reference value (`note`)."""
 
     label: str
     value: str

@@ -1,4 +1,4 @@
-"""The page "Running work": all long-running jobs in one list, with buttons to steer them.
+"""The page "Running work": all long-running jobs in one list, with buttons to control them.
 
 Copy jobs, healing jobs, leaves and comparisons have tables and services of their own.
 """

@@ -1,4 +1,4 @@
-"""The page that leads through a move from MinIO: export, dry run, import, finish."""
+"""The page for a migration from MinIO: export, dry run, import, finish."""
 
 import base64
 import json
@@ -59,7 +59,7 @@ class OrderForm(forms.Form):
     bytes_per_second = RateField(label="Speed limit for each bucket", required=False)
 
     def __init__(self, request: HttpRequest) -> None:
-        """Take password and files from the request, or else from the form's last answer."""
+        """Take password and files from the request, or else from the form's previous submission."""
         super().__init__(request.POST or None, request.FILES or None, label_suffix="")
         try:
             self.kept = json.loads(secretbox.unseal(request.POST.get("kept", ""), purpose=PURPOSE))
@@ -92,9 +92,9 @@ def move(request: HttpRequest) -> HttpResponse:
         raise PermissionDenied
     form, report = OrderForm(request), None
     if form.is_valid():
-        order = Order(**form.cleaned_data, author=request.user.get_username())
+        spec = Order(**form.cleaned_data, author=request.user.get_username())
         try:
-            report = services.run(order, is_dry_run="import" not in request.POST)
+            report = services.run(spec, is_dry_run="import" not in request.POST)
         except Rs3gwError as error:
             form.add_error(None, error.message)
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT).order_by("bucket")

@@ -20,7 +20,7 @@ Files = Mapping[str, bytes]
 
 
 def import_buckets(
-    order: Order,
+    spec: Order,
     report: Report,
     exported: Mapping[str, Files],
     listed: Collection[str],
@@ -32,46 +32,46 @@ def import_buckets(
                 raise Skipped("It is not in the bucket export. Export again to import it.")
             if name not in listed:
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
-            bucket, job = selectors.find_bucket(name), _earlier_job(order, name)
-            _check(order, name, bucket, job)
+            bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
+            _check(spec, name, bucket, job)
             if bucket is not None:
                 item.result = Result.EXISTS
             elif not report.is_dry_run:
-                bucket_writes.create_bucket(name=name, owner=order.name)
+                bucket_writes.create_bucket(name=name, owner=spec.name)
             unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
             item.notes += [f"The unknown file {file} is left out." for file in unknown]
             for file in filter(exported[name].__contains__, SETTINGS):
                 _import_setting(
-                    order, report, name, SETTINGS[file], exported[name][file], target_names
+                    spec, report, name, SETTINGS[file], exported[name][file], target_names
                 )
             # After the end of an import, another one would bring back what clients have deleted.
             is_due = job is None or job.state == JobState.CANCELLED or import_jobs.advice_of(job)
             if is_due and not report.is_dry_run:
-                _start(order, name)
+                _start(spec, name)
 
 
-def _earlier_job(order: Order, name: str) -> CopyJob | None:
+def _earlier_job(spec: Order, name: str) -> CopyJob | None:
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
-    if job is None or (job.region == order.name and job.options.get("is_exact")):
+    if job is None or (job.region == spec.name and job.options.get("is_exact")):
         return job
     if job.is_open:
         raise Skipped("Another import into this bucket is under way.")
     return None
 
 
-def _check(order: Order, name: str, bucket: Bucket | None, job: CopyJob | None) -> None:
+def _check(spec: Order, name: str, bucket: Bucket | None, job: CopyJob | None) -> None:
     rename = "Import it under another name with `rs3gw import_bucket`."
     if bucket is None:
         if problem := check_new_bucket_name(name):
             raise Skipped(f"{problem} {rename}")
         if job is not None and job.state != JobState.CANCELLED:
             raise Skipped("It was imported before, and deleted here.")
-    elif bucket.owner != order.name or (job is None and not selectors.is_bucket_empty(bucket)):
+    elif bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
 
 def _import_setting(
-    order: Order,
+    spec: Order,
     report: Report,
     name: str,
     setting: str,
@@ -89,7 +89,7 @@ def _import_setting(
         elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):
             item.result = Result.EXISTS
         elif bucket and not report.is_dry_run:
-            handlers.of(setting).write(bucket, document, author=order.author)
+            handlers.of(setting).write(bucket, document, author=spec.author)
     if item.result == Result.SKIPPED and not item.notes:
         # MinIO also exports settings that are empty.
         report.items.pop()
@@ -97,9 +97,9 @@ def _import_setting(
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 
-def _start(order: Order, name: str) -> None:
-    limit = order.bytes_per_second
+def _start(spec: Order, name: str) -> None:
+    limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     import_jobs.start(
-        bucket=name, region=order.name, options=options, author=order.author, restart=True
+        bucket=name, region=spec.name, options=options, author=spec.author, restart=True
     )

@@ -21,19 +21,19 @@ from rs3gw.s3.accounts.core import checks
 
 @dataclass(frozen=True, slots=True)
 class IdentityImport:
-    order: Order
+    spec: Order
     report: Report
     iam: Iam
 
     def run(self) -> None:
-        report, iam, prefix = self.report, self.iam, self.order.prefix
+        report, iam, prefix = self.report, self.iam, self.spec.prefix
         for name, document in sorted(iam.policies.items()):
             with report.item("policy", prefix + name) as item:
-                self._policy(item, convert(document, item.notes))
+                self._import_policy(item, convert(document, item.notes))
         named = report.usable("policy")
         for name, group in sorted(iam.groups.items()):
             with report.item("group", prefix + name) as item:
-                self._group(item, group, self._needed("policy", group.policies, named))
+                self._import_group(item, group, self._needed("policy", group.policies, named))
         groups = report.usable("group")
         for name, user in sorted(iam.users.items()):
             with report.item("user", name) as item:
@@ -43,18 +43,18 @@ class IdentityImport:
         for name in iam.external:
             with report.item("login", name):
                 raise Skipped("It comes from LDAP or OpenID. Set up single sign-on for it here.")
-        root = self.order.access_key
-        owners[root] = self.order.name
-        for name, key in sorted({**iam.keys, root: Key(root, self.order.secret_key)}.items()):
+        root = self.spec.access_key
+        owners[root] = self.spec.name
+        for name, key in sorted({**iam.keys, root: Key(root, self.spec.secret_key)}.items()):
             with report.item("key", name) as item:
-                if name == root and not self.order.with_root_key:
+                if name == root and not self.spec.with_root_key:
                     raise Skipped("MinIO's root key is imported only if you ask for it.")
                 if key.user not in owners:
                     raise Skipped(f"Its user {key.user} is not imported.")
-                self._key(item, key, owners[key.user])
+                self._import_key(item, key, owners[key.user])
 
     def _needed(self, kind: str, names: Iterable[str], usable: set[str]) -> list[str]:
-        wanted = sorted(self.order.prefix + name for name in names)
+        wanted = sorted(self.spec.prefix + name for name in names)
         if missing := set(wanted) - usable:
             raise Skipped(f"It needs the {kind} {min(missing)}, which is skipped.")
         if len(wanted) > checks.ATTACHED_MAX:
@@ -77,19 +77,19 @@ class IdentityImport:
         item.result = Result.EXISTS
         return False
 
-    def _policy(self, item: Item, document: str) -> None:
+    def _import_policy(self, item: Item, document: str) -> None:
         users.raise_if_problem(checks.policy_name_problem(item.name))
         if self._must_create(item, groups_and_policies.POLICY_SCOPE, document=document):
-            groups_and_policies.put_policy(item.name, document, author=self.order.author)
+            groups_and_policies.put_policy(item.name, document, author=self.spec.author)
 
-    def _group(self, item: Item, group: Principal, attached: list[str]) -> None:
+    def _import_group(self, item: Item, group: Principal, attached: list[str]) -> None:
         users.raise_if_problem(checks.group_name_problem(item.name))
         values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
         if self._must_create(item, groups_and_policies.GROUP_SCOPE, **values):
-            groups_and_policies.put_group(item.name, **values, author=self.order.author)
+            groups_and_policies.put_group(item.name, **values, author=self.spec.author)
 
     def _user(self, item: Item, user: Principal, attached: list[str], groups: list[str]) -> None:
-        name, account, author = item.name, self.order.name, self.order.author
+        name, account, author = item.name, self.spec.name, self.spec.author
         users.raise_if_problem(checks.user_id_problem(name))
         if name in (account, checks.ROOT):
             raise Skipped("An account with this name already exists here.")
@@ -116,13 +116,13 @@ class IdentityImport:
         if is_begun and not self.report.is_dry_run:
             users.update_user(users.get_user(name), display_name=name, **values, author=author)
 
-    def _key(self, item: Item, key: Key, owner: str) -> None:
+    def _import_key(self, item: Item, key: Key, owner: str) -> None:
         users.raise_if_problem(
             checks.access_key_id_problem(item.name) or checks.secret_key_problem(key.secret)
         )
         if key.ends_at and key.ends_at <= clock.utcnow():
             raise Skipped("It has expired.")
-        root = key.user if owner == self.order.name else ""
+        root = key.user if owner == self.spec.name else ""
         policy = "" if key.policy is None else convert(key.policy, item.notes, root=root)
         if key.policy is not None and not key.policy.get("Statement"):
             item.notes.append(
@@ -145,5 +145,5 @@ class IdentityImport:
                 secret_key=key.secret,
                 ends_at=key.ends_at,
                 **values,
-                author=self.order.author,
+                author=self.spec.author,
             )

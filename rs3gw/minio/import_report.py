@@ -1,4 +1,4 @@
-"""What an import from MinIO does with each bucket, setting, policy, group, user and key."""
+"""The result of a MinIO import for each bucket, setting, policy, group, user and key."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

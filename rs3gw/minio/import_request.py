@@ -1,4 +1,4 @@
-"""The order to import a MinIO. The admin's form and the command take their fields from REST's."""
+"""The parameters of a MinIO import. The admin form and the command reuse the REST fields."""
 
 import base64
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Imports a MinIO, or says what that would do. A second run adds only what is missing."""
+"""Imports from MinIO, or does a dry run. A second run adds only what is missing."""
 
 from contextlib import suppress
 
@@ -25,59 +25,59 @@ from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
 
-def run(order: Order, *, is_dry_run: bool) -> Report:
+def run(spec: Order, *, is_dry_run: bool) -> Report:
     """Create what MinIO has, and start to copy its objects.
 
     Raises:
         BadExport, ControlError: The import is not possible; nothing was changed.
-        Rs3gwError: The region takes no writes now; a second run continues.
+        Rs3gwError: The region refuses writes now; a second run continues.
     """
     if older := cluster.nodes_without("minio"):
         raise ControlError(f"Upgrade {', '.join(older)} first: its release cannot import MinIO.")
-    buckets = exports.read_buckets(order.bucket_export)
-    iam = exports.read_iam(order.iam_export) if order.iam_export else exports.Iam()
-    if order.access_key in iam.keys:
+    buckets = exports.read_buckets(spec.bucket_export)
+    iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
+    if spec.access_key in iam.keys:
         raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
-    if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", order.name) and not order.prefix:
+    if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", spec.name) and not spec.prefix:
         raise ControlError(
             "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
             f"policies would get their rights in the account {settings.RS3GW_STS_ACCOUNT}."
         )
-    endpoints = [order.endpoint.rstrip("/")]
+    endpoints = [spec.endpoint.rstrip("/")]
     options = region_writes.S3Options(
-        access_key=order.access_key,
-        secret_key=order.secret_key,
-        signing_region=order.signing_region,
+        access_key=spec.access_key,
+        secret_key=spec.secret_key,
+        signing_region=spec.signing_region,
         creates_buckets=False,
     )
-    region = ReplicationRegion.objects.filter(name=order.name).first()
-    keys = (order.access_key, order.secret_key)
+    region = ReplicationRegion.objects.filter(name=spec.name).first()
+    keys = (spec.access_key, spec.secret_key)
     if region is None:
-        region_writes.check_new_s3_region(order.name, endpoints, options)
+        region_writes.check_new_s3_region(spec.name, endpoints, options)
     elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != keys:
         raise ControlError(
-            f"The region {order.name} has another address or key. Check what you entered, change "
+            f"The region {spec.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
         )
-    listed, config = _read_minio(order, endpoints[0])
-    _check_account(order, listed)
+    listed, config = _read_minio(spec, endpoints[0])
+    _check_account(spec, listed)
     report = Report(is_dry_run)
     if region is None and not is_dry_run:
         region_writes.save_s3_region(
-            name=order.name, endpoints=endpoints, options=options, author=order.author
+            name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
-    _import_account(order, report, _notes_on_rights(config) if iam.keys else [])
+    _import_account(spec, report, _notes_on_rights(config) if iam.keys else [])
     names = target_names(
         files["notification.xml"] for files in buckets.values() if "notification.xml" in files
     )
-    import_targets(order, report, names, config or ServerConfig.parse(""))
+    import_targets(spec, report, names, config or ServerConfig.parse(""))
     # Keys come last, so that no client finds a bucket without its objects.
-    import_buckets(order, report, buckets, listed, names)
-    IdentityImport(order, report, iam).run()
+    import_buckets(spec, report, buckets, listed, names)
+    IdentityImport(spec, report, iam).run()
     return report
 
 
-def _read_minio(order: Order, endpoint: str) -> tuple[set[str], ServerConfig | None]:
+def _read_minio(spec: Order, endpoint: str) -> tuple[set[str], ServerConfig | None]:
     """Return the names of MinIO's buckets, and its configuration if it shows that."""
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
@@ -86,10 +86,10 @@ def _read_minio(order: Order, endpoint: str) -> tuple[set[str], ServerConfig | N
 
     access = Access(
         endpoint=endpoint,
-        signing_region=order.signing_region,
+        signing_region=spec.signing_region,
         addressing="path",
-        access_key=order.access_key,
-        secret_key=order.secret_key,
+        access_key=spec.access_key,
+        secret_key=spec.secret_key,
     )
     try:
         with translated(endpoint):
@@ -102,7 +102,7 @@ def _read_minio(order: Order, endpoint: str) -> tuple[set[str], ServerConfig | N
         )
     config = None
     with suppress(AdminApiUnavailable, PeerError, EventRefused):
-        config = ServerConfig.parse(read_config(open_client(access), order.secret_key))
+        config = ServerConfig.parse(read_config(open_client(access), spec.secret_key))
     return {str(bucket.get("Name")) for bucket in answer["Buckets"]}, config
 
 
@@ -121,25 +121,25 @@ def _notes_on_rights(config: ServerConfig | None) -> list[str]:
     return notes
 
 
-def _check_account(order: Order, listed: set[str]) -> None:
+def _check_account(spec: Order, listed: set[str]) -> None:
     """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
-    account = users.find_user(order.name)
-    is_repeated = order.name in minio_connections()
-    owned = [] if is_repeated else selectors.list_buckets(order.name)
+    account = users.find_user(spec.name)
+    is_repeated = spec.name in minio_connections()
+    owned = [] if is_repeated else selectors.list_buckets(spec.name)
     has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
     if has_others or (account is not None and not account.is_account()):
         raise ControlError(
-            f"{order.name} is a user here, or an account with buckets of its own. Choose another "
+            f"{spec.name} is a user here, or an account with buckets of its own. Choose another "
             "name, so that MinIO's users get no rights there."
         )
 
 
-def _import_account(order: Order, report: Report, notes: list[str]) -> None:
-    is_new = order.name != ROOT and users.find_user(order.name) is None
+def _import_account(spec: Order, report: Report, notes: list[str]) -> None:
+    is_new = spec.name != ROOT and users.find_user(spec.name) is None
     if is_new and not report.is_dry_run:
-        users.create_user(user_id=order.name, author=order.author)
-    with report.item("account", order.name) as item:
+        users.create_user(user_id=spec.name, author=spec.author)
+    with report.item("account", spec.name) as item:
         item.result = Result.NEW if is_new else Result.EXISTS
-        if order.signing_region not in ("us-east-1", settings.RS3GW_REGION):
+        if spec.signing_region not in ("us-east-1", settings.RS3GW_REGION):
             item.notes.append(f"Clients must change their region to {settings.RS3GW_REGION}.")
         item.notes += notes

@@ -19,24 +19,24 @@ _NO_TOKEN = "It sends no token. If its receiver expects MinIO's auth_token, set 
 
 
 def import_targets(
-    order: Order, report: Report, names: Mapping[MinioTarget, str], config: ServerConfig
+    spec: Order, report: Report, names: Mapping[MinioTarget, str], config: ServerConfig
 ) -> None:
     for source, name in names.items():
         with report.item("target", name) as item:
             fields = config.target(source.kind, source.target_id, item.notes)
             stored = NotificationTarget.objects.filter(name=name).first()
             if stored is None:
-                changes = _new_target(order, item, source, fields)
+                changes = _new_target(spec, item, source, fields)
             else:
-                changes = _changes(order, item, stored, fields or {})
+                changes = _changes(spec, item, stored, fields or {})
             if changes:
                 _check(name, (stored.to_fields() if stored else target_settings.DEFAULTS), changes)
                 if not report.is_dry_run:
-                    targets.save(name, changes, author=order.author)
+                    targets.save(name, changes, author=spec.author)
 
 
 def _new_target(
-    order: Order, item: Item, source: MinioTarget, fields: dict[str, Any] | None
+    spec: Order, item: Item, source: MinioTarget, fields: dict[str, Any] | None
 ) -> dict[str, Any]:
     if registers.hlc_of(targets.SCOPE, item.name):
         raise Skipped("It was deleted here.")
@@ -54,15 +54,15 @@ def _new_target(
         item.notes.append("Its address is a loopback address, so each node sends to itself.")
     if source.kind == "webhook" and not fields["token"]:
         item.notes.append(_NO_TOKEN)
-    return fields | {"accounts": [order.name]}
+    return fields | {"accounts": [spec.name]}
 
 
 def _changes(
-    order: Order, item: Item, stored: NotificationTarget, fields: Mapping[str, Any]
+    spec: Order, item: Item, stored: NotificationTarget, fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return MinIO's format and token for a target that exists, if no bucket uses it yet."""
-    if not stored.allows(order.name):
-        raise Skipped(f"It exists here. Let the account {order.name} use it, and import again.")
+    if not stored.allows(spec.name):
+        raise Skipped(f"It exists here. Let the account {spec.name} use it, and import again.")
     item.result = Result.EXISTS
     changes: dict[str, Any] = {}
     kind, is_unused = target_settings.kind_of(stored.endpoint), not status.of(stored).buckets

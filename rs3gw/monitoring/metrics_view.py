@@ -1,4 +1,4 @@
-"""`/metrics`, and who may read it."""
+"""The `/metrics` view and its authentication."""
 
 import hmac
 from typing import Any

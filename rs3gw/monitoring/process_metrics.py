@@ -37,7 +37,7 @@ def add_up(families: Iterable[Metric]) -> list[Metric]:
 
 
 class Reports:
-    """The last report of each web process. Counters of dead ones stay, so that no sum falls."""
+    """The last report of each web process. Dead processes' counters stay, so sums never fall."""
 
     def __init__(self) -> None:
         self._latest: dict[int, tuple[int, float, Sequence[Metric]]] = {}
@@ -61,7 +61,7 @@ _wakers: list[int] = []
 
 
 def prepare(process_count: int) -> None:
-    """Call it before the web processes are forked."""
+    """Create an eventfd per web process; call it before forking."""
     _wakers.extend(os.eventfd(0) for _ in range(process_count))
 
 

@@ -47,7 +47,7 @@ class SiteHealth:
 def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.of_buckets(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
-    # It does not hear of a fail-over, so load balancers must not send it writes.
+    # It is not notified of a fail-over, so load balancers must not send it writes.
     unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []
     for bucket in buckets:
@@ -79,7 +79,7 @@ def _fulfilled(name: str) -> dict[str, bool] | None:
     if name and bucket is None:
         return None
     buckets = [bucket] if bucket else selectors.list_buckets()
-    # A drill holds the writes to its own bucket, which must not move any clients.
+    # A drill blocks writes to its own bucket, which must not move any clients.
     healths = _health_of([one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)])
     return {
         "fresh": all(one.is_fresh for one in healths),
@@ -90,7 +90,7 @@ def _fulfilled(name: str) -> dict[str, bool] | None:
 @never_cache
 @require_safe
 def check(request: HttpRequest, name: str = "") -> HttpResponse:
-    """Answer 200 or 503. Anybody may ask, so the answer has no reasons and no numbers."""
+    """Return 200 or 503. The endpoint is public, so it gives no reasons or numbers."""
     required = {one for text in request.GET.getlist("require") for one in text.split(",")}
     if required - REQUIREMENTS or request.GET.keys() - {"require"}:
         status, text = 400, "Use require=fresh, require=writable or require=fresh,writable."

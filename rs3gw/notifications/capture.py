@@ -46,7 +46,7 @@ _CREATED = {
 
 
 class Cause(NamedTuple):
-    """Who changes or reads an object, and by which S3 operation. The default is the node itself."""
+    """The caller and S3 operation of a change or read; by default the node itself."""
 
     operation: str = ""
     principal: str = "rs3gw"
@@ -71,7 +71,7 @@ _dropped_lock = threading.Lock()
 
 @contextmanager
 def caused_by(cause: Callable[[], Cause]) -> Iterator[None]:
-    """Name the cause of the changes inside. A form upload knows its user only when it writes."""
+    """Set the cause of changes in this context. A form upload knows its user only on writing."""
     token = _cause.set(cause)
     try:
         yield

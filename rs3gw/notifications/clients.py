@@ -43,7 +43,7 @@ class TargetFailed(Rs3gwError):
 
 
 class _Endpoint:
-    """Where and how to reach a target."""
+    """The address and credentials of a target."""
 
     def __init__(self, target: NotificationTarget) -> None:
         self.url = url = urlsplit(target.endpoint)
@@ -101,7 +101,7 @@ def _as_target_failure() -> Iterator[None]:
         raise TargetFailed(failure_sentence(error)) from None
 
 
-def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
+def _webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
     connection: Any = None
     opened_at = 0.0
 
@@ -109,29 +109,33 @@ def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
         nonlocal connection, opened_at
         stack.close()
         opened_at = clock.monotonic()
-        connection = stack.enter_context(webhook.connect(to.host, to.port, is_secure=to.has_tls))
+        connection = stack.enter_context(
+            webhook.connect(endpoint.host, endpoint.port, is_secure=endpoint.has_tls)
+        )
         connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def send(message: Message) -> None:
         # The time limit is for a whole connection, so one is used only briefly.
         if not connection.sock or clock.monotonic() > opened_at + KEEP_ALIVE_SECONDS:
             reconnect()
-        headers = webhook.signed_headers(to.secret, message.body)
+        headers = webhook.signed_headers(endpoint.secret, message.body)
         headers["X-Rs3gw-Webhook-Id"] = message.message_id
-        if to.token:
-            headers["Authorization"] = authorization_of(to.token)
-        connection.request("POST", "/" + path_of(to.url).removeprefix("/"), message.body, headers)
-        with connection.getresponse() as answer:
-            if not 200 <= answer.status < 300:
-                raise TargetFailed(f"{to.host} answered with status {answer.status}.")
-            if answer.will_close or len(answer.read(ANSWER_BYTES_MAX)) == ANSWER_BYTES_MAX:
+        if endpoint.token:
+            headers["Authorization"] = authorization_of(endpoint.token)
+        connection.request(
+            "POST", "/" + path_of(endpoint.url).removeprefix("/"), message.body, headers
+        )
+        with connection.getresponse() as response:
+            if not 200 <= response.status < 300:
+                raise TargetFailed(f"{endpoint.host} answered with status {response.status}.")
+            if response.will_close or len(response.read(ANSWER_BYTES_MAX)) == ANSWER_BYTES_MAX:
                 connection.close()
 
     reconnect()
     return send
 
 
-def _nats(to: _Endpoint, stack: ExitStack) -> Send:
+def _nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
     from nats.aio.client import Client
     from nats.js.errors import NoStreamResponseError
 
@@ -154,35 +158,43 @@ def _nats(to: _Endpoint, stack: ExitStack) -> Send:
     def send(message: Message) -> None:
         headers = {"Nats-Msg-Id": message.message_id}
         try:
-            run(client.jetstream().publish(to.topic, message.body, headers=headers))
+            run(client.jetstream().publish(endpoint.topic, message.body, headers=headers))
         except NoStreamResponseError:
-            raise TargetFailed(f"Create a JetStream stream for the subject {to.topic}.") from None
+            raise TargetFailed(
+                f"Create a JetStream stream for the subject {endpoint.topic}."
+            ) from None
 
     login: Any = (
-        {"user": to.user, "password": to.secret} if to.user else {"token": to.secret or None}
+        {"user": endpoint.user, "password": endpoint.secret}
+        if endpoint.user
+        else {"token": endpoint.secret or None}
     )
-    url = f"{to.url.scheme}://{to.checked_address()}"
+    url = f"{endpoint.url.scheme}://{endpoint.checked_address()}"
     stack.callback(lambda: run(client.close()))
-    run(client.connect(url, stop_connecting, allow_reconnect=False, tls_hostname=to.host, **login))
+    run(
+        client.connect(
+            url, stop_connecting, allow_reconnect=False, tls_hostname=endpoint.host, **login
+        )
+    )
     return send
 
 
-def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
+def _amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
     import amqp
 
     connection: Any = amqp.Connection(
-        to.checked_address(),
-        to.user,
-        to.secret,
-        virtual_host=unquote(to.url.path[1:]) or "/",
-        ssl=to.has_tls and trust.amqp_options(to.host),
+        endpoint.checked_address(),
+        endpoint.user,
+        endpoint.secret,
+        virtual_host=unquote(endpoint.url.path[1:]) or "/",
+        ssl=endpoint.has_tls and trust.amqp_options(endpoint.host),
         confirm_publish=True,
     )
     # Not every wait of the library has a time limit, so a timer ends the connection.
     connection.connect_timeout = TIMEOUT_SECONDS
     stack.callback(connection.collect)
 
-    def bounded(step: Callable[[], Any]) -> Any:
+    def with_timeout(step: Callable[[], Any]) -> Any:
         timer = threading.Timer(TIMEOUT_SECONDS + 1, lambda: webhook.hang_up(connection.sock))
         timer.start()
         try:
@@ -190,9 +202,9 @@ def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
         finally:
             timer.cancel()
 
-    bounded(connection.connect)
-    stack.callback(bounded, connection.close)
-    channel = bounded(connection.channel)
+    with_timeout(connection.connect)
+    stack.callback(with_timeout, connection.close)
+    channel = with_timeout(connection.channel)
 
     def send(message: Message) -> None:
         persistent = amqp.Message(
@@ -206,26 +218,30 @@ def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
                 "minio-bucket": record["s3"]["bucket"]["name"],
                 "minio-event": record["eventName"],
             }
-        bounded(lambda: channel.basic_publish(persistent, to.exchange, to.topic, mandatory=True))
+        with_timeout(
+            lambda: channel.basic_publish(
+                persistent, endpoint.exchange, endpoint.topic, mandatory=True
+            )
+        )
 
     return send
 
 
-def _redis(to: _Endpoint, stack: ExitStack) -> Send:
+def _redis(endpoint: _Endpoint, stack: ExitStack) -> Send:
     import redis
 
     client = redis.Redis.from_url(
-        trust.redis_url(f"{to.url.scheme}://{to.checked_address()}{to.url.path}"),
-        username=to.user or None,
-        password=to.secret or None,
+        trust.redis_url(f"{endpoint.url.scheme}://{endpoint.checked_address()}{endpoint.url.path}"),
+        username=endpoint.user or None,
+        password=endpoint.secret or None,
         socket_timeout=TIMEOUT_SECONDS,
         socket_connect_timeout=TIMEOUT_SECONDS,
         protocol=2,
     )
     stack.callback(client.close)
-    if to.message_format == S3:
+    if endpoint.message_format == S3:
         return lambda one: client.xadd(
-            to.topic, {"id": one.message_id, "key": one.key, "event": one.body}
+            endpoint.topic, {"id": one.message_id, "key": one.key, "event": one.body}
         )
 
     def send_as_minio(message: Message) -> None:
@@ -233,15 +249,17 @@ def _redis(to: _Endpoint, stack: ExitStack) -> Send:
         if record is None:
             # A test message would stay in the hash or list as if it were an object.
             return
-        if to.message_format != MINIO:
-            client.rpush(to.topic, as_json([{"Event": [record], "EventTime": record["eventTime"]}]))
+        if endpoint.message_format != MINIO:
+            client.rpush(
+                endpoint.topic, as_json([{"Event": [record], "EventTime": record["eventTime"]}])
+            )
         elif record["eventName"] == "s3:ObjectRemoved:Delete":
-            client.hdel(to.topic, message.key)
+            client.hdel(endpoint.topic, message.key)
         else:
-            client.hset(to.topic, message.key, as_json({"Records": [record]}).decode())
+            client.hset(endpoint.topic, message.key, as_json({"Records": [record]}).decode())
 
     # The library connects with the first command.
-    client.type(to.topic)
+    client.type(endpoint.topic)
     return send_as_minio
 
 

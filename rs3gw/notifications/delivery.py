@@ -1,7 +1,7 @@
 """Sends waiting notifications, from one node of the region at a time.
 
 A node takes a lease in its own database, and then asks the others for theirs. Of two nodes that do
-so at once, at least one sees the other's lease; the one with the greater name gives way.
+so at once, at least one sees the other's lease; the one with the greater name backs off.
 """
 
 import logging
@@ -52,7 +52,7 @@ _holds: dict[str, Hold] = process_state.resettable({})
 
 
 def wake() -> bool:
-    """Start a turn for each target that is due; return whether any notification waits."""
+    """Start delivery to each target that is due; return whether any work is pending."""
     waiting = database.fetch_all(_WAITING, ())
     for name, next_attempt_at in waiting:
         # A longer wait means that the clock was set back.
@@ -86,8 +86,8 @@ def take_turn(name: str) -> None:
     target = row.first()
     if target is None or cluster.closed_because():
         return
-    # A node that was stopped takes the others for failed, while they have sent what it still has.
-    region = queue_sync.exchange(name, asks_failed=not cluster.is_quorum_available())
+    # A node that was stopped considers the others failed, though they have sent its queued events.
+    region = queue_sync.exchange(name, include_failed=not cluster.is_quorum_available())
     queue.trim(target)
     now = clock.now()
     if not target.is_enabled:
@@ -109,12 +109,12 @@ def take_turn(name: str) -> None:
 
 
 def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
-    # Each change of a target seals its secret anew, which ends the turn.
+    # Each change of a target encrypts its secret again, which ends this loop.
     unchanged = NotificationTarget.objects.filter(pk=target.pk, sealed_secret=target.sealed_secret)
     ends_at, send = clock.monotonic() + TURN_SECONDS, None
     with ExitStack() as stack:
         while unchanged.update(sending_until=clock.now() + LEASE_SECONDS):
-            region = queue_sync.exchange(target.name, waits_for_silent=False)
+            region = queue_sync.exchange(target.name, wait_for_unresponsive=False)
             sendable = _sendable(target.name, region)
             is_over = clock.monotonic() > ends_at or stopping.is_stopping()
             must_yield = any(other < identity.load().node_id for other in region.senders)
@@ -137,14 +137,14 @@ def _sendable(name: str, region: queue_sync.RegionQueue) -> list[queue.Item]:
     is_whole_queue = len(region.head) < queue.HEAD_ROWS
     hold.update(now, is_any_missing=bool(region.missing_on), is_whole_queue=is_whole_queue)
 
-    def may_go(item: queue.Item) -> bool:
+    def is_sendable(item: queue.Item) -> bool:
         if item not in region.missing_on:
             return True
         facts = Facts.from_text(item.facts)
         size_bytes = facts.size_bytes if facts.name.startswith("ObjectCreated") else 0
         return now >= hold.ends_at(hlc.physical_ms(item.hlc) / 1000, size_bytes or 0)
 
-    return list(takewhile(may_go, region.head))
+    return list(takewhile(is_sendable, region.head))
 
 
 def _send_batch(

@@ -68,7 +68,7 @@ def append(target: str, stream: str, earliest_hlc: int, rule_id: str, facts: str
 def add(target: str, items: Iterable[Item]) -> None:
     """Queue notifications in the caller's transaction, unless their target was deleted.
 
-    A target that is unknown here is still on its way.
+    A target that is unknown here has not been replicated here yet.
     """
     for item in items:
         database.execute(_ADD, (target, *item, target))
@@ -99,7 +99,7 @@ def finish(target: str, items: list[Item]) -> None:
 def merge(
     target: str, reports: Iterable[Mapping[str, Mapping[str, Any]]]
 ) -> dict[str, AppliedRanges]:
-    """Add to what is done, delete that from the queue, and return all that is done."""
+    """Merge reported done ranges, delete their rows, and return all done ranges."""
     known = {name: AppliedRanges.from_json(value) for name, value in done(target).items()}
     for report in reports:
         for name, value in report.items():
@@ -133,7 +133,7 @@ def _save_done(target: str, name: str, more: Mapping[str, Any]) -> AppliedRanges
 
 
 def trim(target: NotificationTarget) -> None:
-    """Drop what has waited too long, and the oldest when too many wait."""
+    """Drop expired notifications, and the oldest when the queue is over its limit."""
     rows, limit = waiting(target.name), target.queue_limit
     too_old = hlc.pack(clock.now_ms() - target.retention_days * 86_400_000)
     too_many = rows.order_by("-hlc").values_list("hlc", flat=True)[limit : limit + 1]

@@ -1,4 +1,4 @@
-"""What members exchange about a target: which one sends, what is done, and what waits."""
+"""Synchronizes a target's queue between members: lease, done ranges and pending items."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -66,11 +66,11 @@ class RegionQueue(NamedTuple):
 
 @serve(QUEUE)
 def answer(caller: Caller, request: QueueRequest) -> QueueAnswer:
-    """Merge a member's state of a queue, and answer with this node's."""
+    """Merge a member's state of a queue, and return this node's."""
     name = request["target"]
     if items := [Item(*row) for row in request["items"]]:
         commit.run(partial(queue.add, name, items))
-    # Read first: a sender saves what it has done before it gives up its lease.
+    # Read first: a sender saves its done ranges before it releases its lease.
     leased = NotificationTarget.objects.filter(name=name, sending_until__gt=clock.now())
     is_sending = leased.exists()
     queue.merge(name, [request["done"]])
@@ -78,16 +78,18 @@ def answer(caller: Caller, request: QueueRequest) -> QueueAnswer:
 
 
 def exchange(
-    target: str, *, asks_failed: bool = False, waits_for_silent: bool = True
+    target: str, *, include_failed: bool = False, wait_for_unresponsive: bool = True
 ) -> RegionQueue:
-    """Exchange with the members what is done, and merge the heads of all queues.
+    """Exchange done ranges with the members, and merge the heads of all queues.
 
     Args:
-        waits_for_silent: Give the whole timeout even to members that have long been silent.
+        wait_for_unresponsive: Give the whole timeout even to members that are unresponsive.
     """
     nodes = [node for node in cluster.peers() if node.liveness != Liveness.FAILED]
     answers = _ask(
-        cluster.peers() if asks_failed else nodes, target, waits_for_silent=waits_for_silent
+        cluster.peers() if include_failed else nodes,
+        target,
+        wait_for_unresponsive=wait_for_unresponsive,
     )
     done = queue.merge(target, [one["done"] for one in answers.values()])
     heads = {name: {Item(*row) for row in one["head"]} for name, one in answers.items()}
@@ -109,10 +111,10 @@ def exchange(
 
 
 def _ask(
-    nodes: Sequence[NodeInfo], target: str, *, waits_for_silent: bool
+    nodes: Sequence[NodeInfo], target: str, *, wait_for_unresponsive: bool
 ) -> dict[str, QueueAnswer]:
     request: QueueRequest = {"target": target, "done": queue.done(target), "items": []}
-    silent = [node for node in nodes if not waits_for_silent and _is_long_silent(node)]
+    silent = [node for node in nodes if not wait_for_unresponsive and _is_long_silent(node)]
     pending = start_calls(QUEUE, [(node, request) for node in silent])
     answers = call_many([node for node in nodes if node not in silent], QUEUE, request).answers
     return answers | pending.wait(seconds_max=SILENT_WAIT_SECONDS).answers

@@ -56,7 +56,7 @@ def on_rules_saved(incarnation: str, stamp: Stamp) -> None:
 
 
 def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
-    """Plan a scan, in the transaction that stores the rules of a bucket or a target."""
+    """Schedule a scan, in the transaction that stores the rules of a bucket or a target."""
     is_own = stamp.actor & ~member_progress.SHARD_MASK == identity.load().actor
     if is_own or not ClockShard.objects.filter(position__gt=0).exists():
         return
@@ -68,7 +68,7 @@ def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
 
 
 def run() -> None:
-    """Work on the planned scans for a while."""
+    """Run scheduled scans for up to `RUN_SECONDS_MAX`."""
     ends_at = clock.monotonic() + RUN_SECONDS_MAX
     while clock.monotonic() < ends_at and not stopping.is_stopping():
         scan = LogScan.objects.order_by("pk").first()

@@ -1,4 +1,4 @@
-"""How each target is doing, for the admin, the REST API, metrics and alerts."""
+"""The status of each target, for the admin, the REST API, metrics and alerts."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

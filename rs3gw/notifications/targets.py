@@ -119,7 +119,7 @@ def delete(name: str, *, author: str) -> None:
 
 
 def withdraw_from(account: str, *, author: str) -> None:
-    """Take an account off all targets, so that a later account of its name inherits none."""
+    """Remove an account from all targets, so that a later account of its name inherits none."""
     for name, value in registers.read_all([SCOPE]).items():
         accounts: Any = value["accounts"]
         if account in accounts:
@@ -128,7 +128,7 @@ def withdraw_from(account: str, *, author: str) -> None:
 
 
 def withdraw_from_deleted() -> None:
-    """Take the accounts off all targets that a paired region with shared users has deleted."""
+    """Remove accounts from all targets after a paired region with shared users deleted them."""
     lists = NotificationTarget.objects.values_list("accounts", flat=True)
     accounts = {account for accounts in lists for account in accounts}
     if accounts and not cluster.closed_because():
@@ -177,7 +177,7 @@ def test(target: NotificationTarget, bucket: str = "") -> None:
 
 
 def skip(target: NotificationTarget) -> None:
-    """Give up the oldest event of a failing target, so that the later ones can go."""
+    """Skip the oldest event of a failing target, to unblock the later ones."""
     head = queue_sync.exchange(target.name).head
     if not head or not get(target.name).error:
         raise BadTarget(f"No event is failing at {target.name} now. Nothing was skipped.")

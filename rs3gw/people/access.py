@@ -58,15 +58,15 @@ class PasswordAuthentication(BaseAuthentication):
             raise exceptions.AuthenticationFailed(error.message) from None
 
 
-def has_right(request: Request, right: str) -> bool:
+def has_right(request: Request, permission: str) -> bool:
     """Return whether both the person and the token, if any, have a permission."""
-    if isinstance(request.auth, ApiToken) and not is_allowed(Role(request.auth.role), right):
+    if isinstance(request.auth, ApiToken) and not is_allowed(Role(request.auth.role), permission):
         return False
-    return request.user.has_perm(right)
+    return request.user.has_perm(permission)
 
 
 def _login_cache_key(*parts: str) -> str:
-    """Return the name under which this process remembers that a password was right.
+    """Return the key under which this process caches a successful password check.
 
     Checking a password costs a third of a second of processor time, on purpose, and programs send
     theirs with every request. The stored hash is a part, so a changed password counts at once.
@@ -99,15 +99,15 @@ class RolePermission(BasePermission):
         if method not in view.http_method_names or not hasattr(view, method):
             # No operation can run: the response is 405.
             return True
-        right = declared_permission(view, method)
-        if not right:
+        permission = declared_permission(view, method)
+        if not permission:
             self.message = (
                 f"{type(view).__name__} does not declare who may call it, so nobody may. "
                 "Report this as a bug."
             )
             return False
-        if right != ANY_LOGIN:
-            return has_right(request, right)
+        if permission != ANY_LOGIN:
+            return has_right(request, permission)
         token = request.auth
         is_limited = isinstance(token, ApiToken) and token.role != Role.ADMIN
         return request.method in SAFE_METHODS or not is_limited

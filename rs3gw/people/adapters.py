@@ -23,13 +23,13 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
 
     def pre_authenticate(self, request: HttpRequest, **credentials: Any) -> None:
         """Refuse the login after too many wrong passwords; right ones are not counted."""
-        if not self._count(request, credentials, is_failure=False):
+        if not self._check_rate_limit(request, credentials, is_failure=False):
             raise self.validation_error("too_many_login_attempts")
 
     def authentication_failed(self, request: HttpRequest, **credentials: Any) -> None:
-        self._count(request, credentials, is_failure=True)
+        self._check_rate_limit(request, credentials, is_failure=True)
 
-    def _count(
+    def _check_rate_limit(
         self, request: HttpRequest, credentials: dict[str, Any], *, is_failure: bool
     ) -> object:
         # Programs send their password with GET requests too, which allauth does not count.

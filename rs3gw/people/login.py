@@ -56,7 +56,7 @@ def go_to_sign_on(request: HttpRequest, provider_id: str) -> HttpResponse:
     """Send a person to the single sign-on service.
 
     Browsers apply `form-action` to every redirect that follows a form, also to those of the
-    service. So this is a page that goes on by itself.
+    service. So this is a page that redirects by itself.
     """
     try:
         answer: HttpResponse = begin_sign_on(request, provider_id)

@@ -1,4 +1,4 @@
-"""Middleware that makes people set up a second factor if one is demanded of them."""
+"""Middleware that makes people set up a second factor if one is required."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Tables of API tokens, and of what Django's users lack."""
+"""Tables of API tokens, and of additional user fields."""
 
 from django.conf import settings
 from django.db import models
@@ -9,7 +9,7 @@ class Person(models.Model):
 
     Attributes:
         shared_name: The name under which all nodes know the person; "" for one of this node only.
-        origin: Tells apart people of the same name who were created on different nodes.
+        origin: Distinguishes people of the same name who were created on different nodes.
         digest: Hash of the data that was shared last, to notice changes.
         is_copy: Whether the person came from another node.
         replaces: Whether an admin has just chosen this one to replace others of the name.

@@ -182,7 +182,7 @@ def make_token(
 
 
 def token_for(text: str) -> ApiToken | None:
-    """Return a valid token, and note its use."""
+    """Return a valid token, and record its use."""
     row = ApiToken.objects.select_related("user").filter(digest=_digest(text)).first()
     now = clock.utcnow()
     if row is None or not row.user.is_active or (row.expires_at and row.expires_at <= now):

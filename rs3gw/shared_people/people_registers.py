@@ -54,7 +54,7 @@ def define_registers() -> None:
 
 
 def share() -> None:
-    """Send what has changed about the people of this node to the others."""
+    """Replicate local changes of people to the other nodes."""
     if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_changes()):
         return
     # The audit log has these changes already, so the ones gathered here are dropped.
@@ -150,7 +150,7 @@ def _apply(name: str, value: Any) -> None:
 
 
 def _forget_former_owner(user: Any, value: Value) -> None:
-    """Keep the tokens of scripts only where an admin has joined two people of the same role."""
+    """Keep the tokens of scripts only where an admin has merged two people of the same role."""
     before, after = _login_of(user)["rights"], _decrypt_login(value)["rights"]
     if not value["replaces"] or any(before[name] != after[name] for name in (*RIGHTS, "groups")):
         user.api_tokens.all().delete()
@@ -198,7 +198,7 @@ def _convert_secrets(data: Value, convert: Callable[[str], str]) -> dict[str, An
 
 
 def _origin_of(user: User) -> str:
-    """Return the id that tells people of the same name apart.
+    """Return the id that distinguishes people of the same name.
 
     First admins made from the same settings are one person.
     """

@@ -1,4 +1,4 @@
-"""The page "Usage": who uses the space, what grew, and who causes the traffic."""
+"""The page "Usage": size, growth and traffic by bucket or user."""
 
 from dataclasses import asdict
 from datetime import timedelta

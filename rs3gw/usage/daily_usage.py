@@ -1,6 +1,6 @@
-"""Write the usage history: this node's traffic, bucket sizes, and what other nodes have counted.
+"""Write the usage history: this node's traffic, bucket sizes, and the counts of other nodes.
 
-Only its own node raises a traffic count, so the higher of two is the newer one. Nodes pass on each
+Only its source node increases a traffic count, so the higher of two is newer. Nodes pass on each
 other's rows, and the history survives the loss of a node.
 """
 

@@ -25,7 +25,7 @@ TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
 FLUSH_SECONDS = 5.0
 FILES_MAX = 5000
 TAKEN_BYTES_MAX = 32 * 2**20
-# Of the lines that one process holds between two files.
+# Limits the log lines that one process buffers between flushes.
 HELD_BYTES_MAX = 64 * 2**20
 
 _lock = threading.Lock()
@@ -62,7 +62,7 @@ def count(bucket: str, user: str, bytes_in: int, bytes_out: int) -> None:
 
 
 def log(lines: list[tuple[str, str]]) -> None:
-    """Keep access log lines, each with the name of its bucket."""
+    """Buffer access log lines, each with the name of its bucket."""
     size_bytes = sum(len(line) for _, line in lines)
     with _lock:
         _flush_later()
@@ -74,7 +74,7 @@ def log(lines: list[tuple[str, str]]) -> None:
 
 
 def _flush_later() -> None:
-    """Start the timer, unless it runs for something that is held already."""
+    """Start the flush timer, unless buffered data has already started it."""
     if not (_counts or _lines.held or _lines.dropped):
         timer = threading.Timer(FLUSH_SECONDS, flush)
         timer.daemon = True
@@ -83,7 +83,7 @@ def _flush_later() -> None:
 
 @atexit.register
 def flush() -> None:
-    """Write what this process has counted to files."""
+    """Write this process's buffered counts and log lines to files."""
     day = clock.utcnow().date().isoformat()
     with _lock:
         counts = [(day, *names, *sums) for names, sums in _counts.items()]
@@ -134,7 +134,7 @@ def taken(kind: str) -> Iterator[list[Any]]:
 
 @contextmanager
 def alone(kind: str) -> Iterator[bool]:
-    """Yield whether no other worker collects this kind now."""
+    """Try to lock this kind's folder without blocking; yield whether that succeeded."""
     with (_folder(kind) / "lock").open("a") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)

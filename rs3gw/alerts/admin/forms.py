@@ -66,7 +66,7 @@ class RuleForm(forms.Form):
         initial |= {"for_seconds": 300.0, "repeat_seconds": 86_400.0}
         if rule is not None:
             initial = asdict(rule)
-            if rule.watched.unit is Unit.SECONDS:
+            if rule.measure_spec.unit is Unit.SECONDS:
                 initial["threshold"] = exact_duration(rule.threshold)
                 initial["clears_at"] = exact_duration(rule.clears_at)
         super().__init__(data, initial=initial)

@@ -112,7 +112,7 @@ def _preview(form: RuleForm) -> dict[str, Any]:
     periods = selectors.would_have_fired(rule)
     return {
         "planned": rule,
-        "clears_at": format_value(rule.watched.unit, rule.clears_at),
+        "clears_at": format_value(rule.measure_spec.unit, rule.clears_at),
         "times": len(periods),
         "episodes": periods[:EPISODES_SHOWN],
     }

@@ -66,7 +66,7 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     def to_representation(self, instance: RuleState) -> dict[str, Any]:
         names = ("value", "about", "fired", "is_own", "muted_until")
         values = asdict(instance.rule) | {name: getattr(instance, name) for name in names}
-        values |= {"unit": instance.rule.watched.unit, "state": instance.state[0].lower()}
+        values |= {"unit": instance.rule.measure_spec.unit, "state": instance.state[0].lower()}
         return super().to_representation(values)
 
 
@@ -77,10 +77,10 @@ class AlertSerializer(serializers.Serializer[Any]):
     severity = serializers.CharField(source="rule.severity")
     text = serializers.CharField()
     node = serializers.CharField(
-        source="standing.node", help_text='The node; "" for the whole region.'
+        source="state.node", help_text='The node; "" for the whole region.'
     )
-    about = serializers.CharField(source="standing.about")
-    value = serializers.FloatField(source="standing.value")
+    about = serializers.CharField(source="state.about")
+    value = serializers.FloatField(source="state.value")
     since = serializers.DateTimeField()
     is_muted = serializers.BooleanField()
 

@@ -10,7 +10,7 @@ from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Notification, Standing, Step
 from rs3gw.alerts.core.measures import format_value
 
-# A message that could not be delivered for so long is given up.
+# A message that could not be delivered for this long expires.
 KEPT_SECONDS = 86_400.0
 RETRY_SECONDS = 15.0
 RETRY_SECONDS_MAX = 900.0
@@ -22,39 +22,39 @@ _PREFIXES = {
 }
 
 
-def sentence(rule: Rule, standing: Standing) -> str:
-    value = format_value(rule.watched.unit, standing.value)
-    return rule.watched.sentence.format(node=standing.node, about=standing.about, value=value)
+def sentence(rule: Rule, state: Standing) -> str:
+    value = format_value(rule.measure_spec.unit, state.value)
+    return rule.measure_spec.sentence.format(node=state.node, about=state.about, value=value)
 
 
 def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any]:
-    """Return the message about a step; `origin` says when and where it was written."""
-    standing, notification = step.standing, step.notification or Notification.FIRES
+    """Return the message about a transition; `origin` says when and where it was written."""
+    state, notification = step.state, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_PREFIXES[notification]}{sentence(rule, standing)}",
+        "text": f"{_PREFIXES[notification]}{sentence(rule, state)}",
         **origin,
         "alert": {
             "rule": rule.name,
             "title": rule.title,
             "severity": str(rule.severity),
-            "node": standing.node,
-            "about": standing.about,
+            "node": state.node,
+            "about": state.about,
             "measure": rule.measure,
-            "value": standing.value,
-            "unit": str(rule.watched.unit),
+            "value": state.value,
+            "unit": str(rule.measure_spec.unit),
             "threshold": rule.threshold,
-            "since": iso_time(standing.since),
-            "ended_at": iso_time(standing.ended_at) if standing.ended_at else None,
+            "since": iso_time(state.since),
+            "ended_at": iso_time(state.ended_at) if state.ended_at else None,
         },
     }
 
 
 def message_id(channel: str, step: Step) -> str:
     """Return the id of a message. The same message has the same id on every attempt."""
-    standing = step.standing
-    times = (f"{standing.since:.3f}", f"{step.notified_before:.3f}")
-    parts = (channel, standing.rule, standing.node, standing.about, str(step.notification), *times)
+    state = step.state
+    times = (f"{state.since:.3f}", f"{step.notified_before:.3f}")
+    parts = (channel, state.rule, state.node, state.about, str(step.notification), *times)
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:ID_DIGITS]
 
 

@@ -24,7 +24,7 @@ THRESHOLD_MAX = 1e12
 
 
 class Severity(StrEnum):
-    """How soon somebody should look: now, today, or some time."""
+    """Urgency of an alert: act now, today, or some time."""
 
     CRITICAL = "critical"
     WARNING = "warning"
@@ -43,7 +43,7 @@ class Rule:
         threshold: It fires after the value was above this for `for_seconds`.
         clears_at: It ends after the value was at or below this for a minute.
         repeat_seconds: Time between reminders; 0 for none.
-        muted_until: Nobody is notified before that time, in seconds since 1970.
+        muted_until: No notifications before this time, in seconds since 1970.
         channels: Channels that are notified; empty for all.
     """
 
@@ -61,13 +61,13 @@ class Rule:
     channels: tuple[str, ...] = ()
 
     @property
-    def watched(self) -> Measure:
+    def measure_spec(self) -> Measure:
         return MEASURES[self.measure]
 
     @property
     def condition(self) -> str:
-        """Return in words when the rule fires."""
-        unit = self.watched.unit
+        """Return the firing condition as text."""
+        unit = self.measure_spec.unit
         if unit is Unit.STATE:
             return f"after {exact_duration(self.for_seconds)}" if self.for_seconds else "at once"
         wait = f" for {exact_duration(self.for_seconds)}" if self.for_seconds else ""

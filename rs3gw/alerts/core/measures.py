@@ -1,4 +1,4 @@
-"""What alert rules can watch. Each measure is 0 if all is well, and higher the worse it is."""
+"""Measures for alert rules. Each measure is 0 if all is well, and higher the worse it is."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -15,10 +15,10 @@ class Unit(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measure:
-    """Something that rules can watch.
+    """A metric that rules can watch.
 
     Attributes:
-        sentence: What a high value means, with `{node}`, `{about}` and `{value}`.
+        sentence: Template of the alert text, with `{node}`, `{about}` and `{value}`.
         is_of_region: Whether all nodes see the same value, so that one node alerts for all.
         is_on_overview: Whether the overview already shows it, with buttons.
     """

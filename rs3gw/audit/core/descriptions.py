@@ -1,4 +1,4 @@
-"""Entries of the audit log in words: `Created rule “photos”`, not `POST /admin/…/add/`."""
+"""Readable text for audit entries: `Created rule “photos”`, not `POST /admin/…/add/`."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -32,7 +32,7 @@ _TYPES = {
 
 
 class Problem(NamedTuple):
-    """A reason to refuse a configuration, and the names that lead to its place."""
+    """A reason to refuse a configuration, and its path in the document."""
 
     text: str
     path: Path = ()
@@ -52,7 +52,7 @@ class BadConfiguration(Rs3gwError):
 
 
 class BadField(ValueError):
-    """A field of an object is invalid; `path` leads from the object to the wrong value."""
+    """A field of an object is invalid; `path` locates the value within the object."""
 
     def __init__(self, reason: str, *path: str | int) -> None:
         super().__init__(reason)
@@ -61,7 +61,7 @@ class BadField(ValueError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kind:
-    """What the objects of a section look like.
+    """The schema of the objects of a section.
 
     Attributes:
         section: Name of the section, such as `rules`.
@@ -149,7 +149,7 @@ def _is_valid(kind: Kind, name: str, given: Fields) -> bool:
 
 
 def _field_at_fault(given: Fields, reason: str, is_valid: Callable[[Fields], bool]) -> Path:
-    """Find the field that a check means, for checks that only give a reason.
+    """Find the invalid field, for checks that only give a reason.
 
     It is a field without which the object is valid, or else one that the reason names.
     """

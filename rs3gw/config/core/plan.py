@@ -1,6 +1,6 @@
 """Computes the changes that make a region match a document.
 
-Laws: applying a plan leads to what the document says; then the next plan is empty; without
+Invariants: after a plan the region matches the document; then the next plan is empty; without
 pruning nothing is removed; and objects that the document omits stay as they are.
 """
 
@@ -81,7 +81,7 @@ def make_plan(
     is_pruning: bool,
     homes: Homes | None = None,
 ) -> Plan:
-    """Return what must change so that `current` becomes what `wanted` says.
+    """Return the changes that make `current` match `wanted`.
 
     Args:
         current: All sections, every object with all of its fields except create-only ones.

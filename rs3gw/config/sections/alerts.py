@@ -48,7 +48,7 @@ def _save(change: Change, author: str) -> None:
 
 ALERT_RULES = Section(
     kind=Kind(section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_check),
-    right="alerts.change_alertrule",
+    permission="alerts.change_alertrule",
     read=lambda: {rule.name: _fields_of(rule) for rule in selectors.changed_rules()},
     save=_save,
     remove=lambda name, author: services.delete_rule(name, author=author),

@@ -66,10 +66,10 @@ def _remove(name: str, author: str) -> None:
 
 BANDWIDTH = Section(
     kind=Kind(section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_check),
-    right="replication.change_bandwidthlimit",
+    permission="replication.change_bandwidthlimit",
     read=_read,
     save=_save,
     remove=_remove,
-    lost=_lost,
-    made_for=_made_for,
+    orphaned=_lost,
+    bound_to=_made_for,
 )

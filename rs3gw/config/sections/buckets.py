@@ -125,15 +125,15 @@ class _FlatFields(_ObjectField):
         return self.handler.defaults
 
     def check(self, bucket_name: str, fields: Fields) -> Fields:
-        return {**self.defaults(), **self.handler.parse(self._own(fields))}
+        return {**self.defaults(), **self.handler.parse(self._pick_fields(fields))}
 
     def read(self, bucket: Bucket) -> Fields:
         return {**self.defaults(), **self.handler.values(bucket)}
 
     def save(self, bucket: Bucket, fields: Fields, author: str) -> None:
-        self.handler.save(bucket, self._own(fields), author=author)
+        self.handler.save(bucket, self._pick_fields(fields), author=author)
 
-    def _own(self, fields: Fields) -> Fields:
+    def _pick_fields(self, fields: Fields) -> Fields:
         return {name: fields[name] for name in self.defaults()}
 
 
@@ -191,7 +191,7 @@ BUCKETS = Section(
         refers={"owner": "users"},
         check=_check,
     ),
-    right="storage.change_bucket",
+    permission="storage.change_bucket",
     read=_read,
     save=_save,
     remove=lambda name, _: bucket_writes.delete_bucket(bucket=selectors.get_bucket(name)),

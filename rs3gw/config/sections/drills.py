@@ -24,7 +24,7 @@ DRILLS = Section(
     kind=Kind(
         section="drills", noun="drill schedule", defaults=asdict(DrillSchedule()), check=_check
     ),
-    right="replication.change_copyjob",
+    permission="replication.change_copyjob",
     read=lambda: {region: asdict(one) for region, one in drills.schedules().items()},
     save=_save,
     remove=lambda region, author: drills.save_schedule(region, DrillSchedule(), author=author),

@@ -28,7 +28,7 @@ def _remove(name: str, author: str) -> None:
 
 GRANTS = Section(
     kind=Kind(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
-    right="replication.change_replicationgrant",
+    permission="replication.change_replicationgrant",
     read=lambda: {str(grant): {"buckets": grant.buckets} for grant in grant_rows.grants()},
     save=_save,
     remove=_remove,

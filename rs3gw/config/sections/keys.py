@@ -93,7 +93,7 @@ ACCESS_KEYS = Section(
         refers={"owner": "users"},
         check=_check,
     ),
-    right="s3.change_accesskey",
+    permission="s3.change_accesskey",
     read=_read,
     save=_save,
     remove=_remove,

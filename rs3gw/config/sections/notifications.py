@@ -24,7 +24,7 @@ NOTIFICATION_TARGETS = Section(
         is_removed_last=True,
         check=checked,
     ),
-    right="notifications.change_notificationtarget",
+    permission="notifications.change_notificationtarget",
     read=lambda: {target.name: target.to_fields() for target in NotificationTarget.objects.all()},
     save=_save,
     remove=lambda name, author: targets.delete(name, author=author),

@@ -61,10 +61,10 @@ def _remove(name: str, author: str) -> None:
 
 OPENINGS = Section(
     kind=Kind(section="openings", noun="opened bucket", defaults={"accounts": []}, check=_check),
-    right="replication.change_replicationregion",
+    permission="replication.change_replicationregion",
     read=_read,
     save=_save,
     remove=_remove,
-    lost=_lost,
-    made_for=_made_for,
+    orphaned=_lost,
+    bound_to=_made_for,
 )

@@ -31,7 +31,7 @@ def _save_group(change: Change, author: str) -> None:
 
 POLICIES = Section(
     kind=Kind(section="policies", noun="policy", defaults={"policy": {}}, check=_check_policy),
-    right="s3.change_s3policy",
+    permission="s3.change_s3policy",
     read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
     save=_save_policy,
     remove=lambda name, author: groups_and_policies.delete_policy(name, author=author),
@@ -44,7 +44,7 @@ GROUPS = Section(
         refers={"attached_policies": "policies"},
         check=_check_group,
     ),
-    right="s3.change_s3group",
+    permission="s3.change_s3group",
     read=lambda: {
         row.name: {"attached_policies": row.attached_policies, "is_enabled": row.is_enabled}
         for row in S3Group.objects.all()

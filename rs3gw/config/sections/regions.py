@@ -72,7 +72,7 @@ REGIONS = Section(
         fixed=frozenset({"kind"}),
         check=_check,
     ),
-    right="replication.change_replicationregion",
+    permission="replication.change_replicationregion",
     read=_read,
     save=_save,
     remove=_remove,

@@ -1,4 +1,4 @@
-"""What a section of the configuration consists of, and helpers for writing one."""
+"""The interface of a configuration section, and helpers for writing one."""
 
 import json
 from collections.abc import Callable, Collection, Mapping
@@ -25,26 +25,26 @@ class Section:
     """A section of the configuration. It changes its objects by the services that REST calls.
 
     Attributes:
-        right: The Django permission needed to change them.
+        permission: The Django permission needed to change them.
         read: Returns all objects by name, without their create-only fields.
         save: Takes a change and its author, and creates or changes the object.
         remove: Takes the name of an object and the author.
         homes: Returns the objects that a paired region owns, each with the name of that region.
-        lost: Returns the names of objects whose bucket was deleted. An export leaves them out:
+        orphaned: Returns the names of objects whose bucket was deleted. An export leaves them out:
             elsewhere they would apply to any bucket of that name.
-        made_for: Takes a planned change, or None, with the name of an existing object. Returns the
+        bound_to: Takes a planned change, or None, with the name of an existing object. Returns the
             bucket and the owner that the object is still tied to afterwards, if there is one.
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
     kind: Kind
-    right: str
+    permission: str
     read: Callable[[], Mapping[str, Fields]]
     save: Callable[[Change, str], object]
     remove: Callable[[str, str], object]
     homes: Callable[[], Mapping[str, str]] = dict
-    lost: Callable[[], Collection[str]] = tuple
-    made_for: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None
+    orphaned: Callable[[], Collection[str]] = tuple
+    bound_to: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None
     needs_secret: Callable[[Fields], bool] = lambda fields: True
 
 

@@ -41,7 +41,7 @@ STORAGE_CLASSES = Section(
         fixed=frozenset({"endpoint", "bucket", "prefix"}),
         check=_check,
     ),
-    right="replication.change_storageclass",
+    permission="replication.change_storageclass",
     read=_read,
     save=_save,
     remove=lambda name, author: classes.remove(classes.get(name), author=author),

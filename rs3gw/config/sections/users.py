@@ -106,7 +106,7 @@ USERS: Section = Section(
         permanent=frozenset({checks.ROOT}),
         check=_check,
     ),
-    right="s3.change_s3user",
+    permission="s3.change_s3user",
     read=_read,
     save=_save,
     remove=lambda name, author: users.delete_user(users.get_user(name), author=author),

@@ -1,4 +1,4 @@
-"""Problems that need a person, the most harmful first, and the headline of the overview.
+"""Problems that need an operator, the most harmful first, and the headline of the overview.
 
 Harm to data comes before slowness, and what only needs an approval comes last.
 """
@@ -39,7 +39,7 @@ class Signals:
     Attributes:
         is_refusing: Whether writes are refused because too few nodes answer.
         idle_since: When the worker last recorded anything, if it is down.
-        pressure: What applications notice of nodes that are behind.
+        pressure: How backpressure affects writes.
         degraded: Synchronous buckets that accept writes without a node that is down.
         differs_from: Node whose index differs from this node's.
         newcomers: New nodes that wait for approval.
@@ -47,7 +47,7 @@ class Signals:
         parked: Changes that a destination refuses, by destination and cause.
         refusals: Changes of other regions that this one refuses.
         tasks: Background tasks that hang, fail or do not run.
-        risks: What other pages warn of.
+        risks: Warnings of other pages.
     """
 
     is_refusing: bool = False
@@ -74,7 +74,7 @@ class Signals:
 def list_problems(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
 ) -> list[Finding]:
-    """Return all problems that need a person, the most harmful first."""
+    """Return all problems that need an operator, the most harmful first."""
     findings = [
         *_of_nodes(nodes, links, signals, now),
         *signals.parked,

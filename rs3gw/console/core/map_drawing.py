@@ -38,8 +38,8 @@ class Route:
 
     Attributes:
         tone: `ok`, `warn`, `bad`, `info` for a pause, `off` if it is not known.
-        text: Its lag in a word or two.
-        title: All that is known, as a sentence.
+        text: A short label, usually its lag.
+        title: Full description, as a sentence.
     """
 
     source: str
@@ -241,12 +241,12 @@ def matrix(places: Sequence[Place], routes: Sequence[Route]) -> Matrix:
     known = {place.name for place in places}
     by_pair = {(r.source, r.target): r for r in routes if r.source in known and r.target in known}
 
-    def worst_of(names: set[str]) -> tuple[str, ...]:
+    def worst_places(names: set[str]) -> tuple[str, ...]:
         ranked = sorted(names, key=lambda name: (worst[name], name))
         return tuple(sorted(ranked[:MATRIX_MAX]))
 
-    sources = worst_of({source for source, _ in by_pair})
-    targets = worst_of({target for _, target in by_pair})
+    sources = worst_places({source for source, _ in by_pair})
+    targets = worst_places({target for _, target in by_pair})
     rows = tuple(
         (source, tuple(by_pair.get((source, target)) for target in targets)) for source in sources
     )

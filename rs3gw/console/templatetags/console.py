@@ -55,7 +55,7 @@ def span(seconds: float | None) -> str:
 
 @register.filter
 def add_to(number: float, more: float) -> float:
-    """Add two numbers that need not be whole."""
+    """Add two floats."""
     return round(number + more, 1)
 
 

@@ -15,7 +15,7 @@ UNPACKED_BYTES_MAX = 64 * 2**20
 IAM_FOLDER = "iam-assets"
 # What reading JSON of an unexpected shape raises.
 SHAPE_ERRORS = (AttributeError, LookupError, OverflowError, RecursionError, TypeError, ValueError)
-# MinIO has used each of these for keys without an end.
+# MinIO has used each of these for keys that never expire.
 _NO_END = ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None)
 
 

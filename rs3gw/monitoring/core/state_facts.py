@@ -47,7 +47,7 @@ class LinkFacts:
         pause: Who paused it and why; `is_region_paused` says whether for all nodes.
         error: Why the last attempt failed; "" if it succeeded.
         limit_name: Scope and name of the tightest bandwidth limit; "" for none.
-        p50_seconds: Half of the changes of the last minute arrived faster.
+        p50_seconds: Median lag of the changes of the last minute.
         node: The other node that the link belongs to; "" for this node.
     """
 
@@ -105,7 +105,7 @@ class LinkFacts:
 
     @property
     def buttons(self) -> list[Button]:
-        """Return what an operator can do; a link of another node is changed in its admin."""
+        """Return the operator's actions; a link of another node is changed in its admin."""
         if self.node and not self.is_region_paused:
             return [Button(f"Open {self.node}", url=self.node_url)] if self.node_url else []
         if self.lanes_paused or self.is_region_paused:

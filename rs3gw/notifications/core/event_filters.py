@@ -13,7 +13,7 @@ GROUPS = {
     # MinIO's events for reads. `mc event add` asks for them by default.
     "ObjectAccessed": ("Get", "Head"),
 }
-# What a rule may ask for, and the events that it then gets.
+# Event types that a rule may subscribe to, and the events that each matches.
 EVENTS = {
     **{f"s3:{group}:*": {f"{group}:{one}" for one in names} for group, names in GROUPS.items()},
     **{f"s3:{group}:{one}": {f"{group}:{one}"} for group in GROUPS for one in GROUPS[group]},
@@ -21,7 +21,7 @@ EVENTS = {
     "s3:LifecycleTransition": {"LifecycleTransition"},
 }
 
-# What else a rule may ask for to get an event, if its target has MinIO's format.
+# Further event types that match an event, if its target has MinIO's format.
 _ALSO_AT_MINIO = {
     "ObjectTagging:Put": {"s3:ObjectCreated:*"},
     "ObjectTagging:Delete": {"s3:ObjectCreated:*"},
@@ -54,13 +54,13 @@ class Rule:
         return {name for event in self.events for name in EVENTS.get(event, ())}
 
     @cached_property
-    def ends(self) -> tuple[str, str]:
+    def prefix_and_suffix(self) -> tuple[str, str]:
         """The prefix and the suffix."""
         filters = {name.lower(): value for name, value in self.filters.items()}
         return filters.get("prefix", ""), filters.get("suffix", "")
 
     def matches(self, event_name: str, key: str, *, as_minio: bool = False) -> bool:
-        prefix, suffix = self.ends
+        prefix, suffix = self.prefix_and_suffix
         is_wanted = event_name in self.event_names or (
             as_minio and not _ALSO_AT_MINIO.get(event_name, set()).isdisjoint(self.events)
         )
@@ -72,7 +72,10 @@ class Rule:
 
     def overlaps(self, other: "Rule") -> bool:
         """Return whether both rules could send the same event to the same target."""
-        (prefix, suffix), (other_prefix, other_suffix) = self.ends, other.ends
+        (prefix, suffix), (other_prefix, other_suffix) = (
+            self.prefix_and_suffix,
+            other.prefix_and_suffix,
+        )
         return (
             self.target == other.target
             and not self.event_names.isdisjoint(other.event_names)

@@ -1,4 +1,4 @@
-"""What targets receive: S3's event record and its test message."""
+"""Messages for targets: S3's event record and its test message."""
 
 import json
 from collections.abc import Mapping
@@ -29,7 +29,7 @@ class Message(NamedTuple):
 
 
 class Facts(NamedTuple):
-    """What happened to an object. Queues store the values as a JSON list: add fields at the end.
+    """The data of an object event. Queues store the values as a JSON list: add fields at the end.
 
     Attributes:
         seq: The number of the change among those of `actor`; 0 for a read or a copy.

@@ -21,7 +21,7 @@ class Hold:
     checked_at: float = 0.0
 
     def update(self, now: float, *, is_any_missing: bool, is_whole_queue: bool) -> None:
-        """Note whether members lack any of the next events, and whether more events follow."""
+        """Record whether members lack any of the next events, and whether more events follow."""
         has_caught_up = is_whole_queue and not is_any_missing
         if has_caught_up or not 0 <= now - self.checked_at <= FORGET_SECONDS:
             self.started_at = 0.0

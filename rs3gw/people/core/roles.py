@@ -1,4 +1,4 @@
-"""What each role may do.
+"""The permissions of each role.
 
 The permissions are Django's, and the same in the REST API and on the admin's pages.
 """
@@ -42,10 +42,10 @@ MEANINGS = {
 }
 
 
-def is_allowed(role: Role, right: str) -> bool:
+def is_allowed(role: Role, permission: str) -> bool:
     if role == Role.ADMIN:
         return True
-    app, _, name = right.partition(".")
+    app, _, name = permission.partition(".")
     action, _, model = name.partition("_")
     if app not in APPS:
         return False
@@ -54,8 +54,8 @@ def is_allowed(role: Role, right: str) -> bool:
     return role == Role.OPERATOR and model not in ADMIN_MODELS
 
 
-def rights_of(role: Role, rights: Iterable[str]) -> frozenset[str]:
-    return frozenset(right for right in rights if is_allowed(role, right))
+def rights_of(role: Role, permissions: Iterable[str]) -> frozenset[str]:
+    return frozenset(permission for permission in permissions if is_allowed(role, permission))
 
 
 # Confirming a restored node decides who is a member, as a join token does.

@@ -43,7 +43,7 @@ class NotificationForm(RuleForm):
         fields: Any = self.fields
         fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
         fields["events"].choices = {e: self.EVENTS.get(e, e) for e in [*self.EVENTS, *rule.events]}
-        start, end = rule.ends
+        start, end = rule.prefix_and_suffix
         return {"target": rule.target, "events": rule.events, "start": start, "end": end}
 
     def to_document(self, values: Values) -> bytes:
@@ -72,7 +72,8 @@ class Handler(S3SettingHandler):
     def summary(self, bucket: Bucket) -> list[str]:
         allowed = targets.of_account(bucket.owner)
         return [
-            f"{', '.join(rule.events)} of {'*'.join(rule.ends) if rule.filters else 'all keys'} "
+            f"{', '.join(rule.events)} of "
+            f"{'*'.join(rule.prefix_and_suffix) if rule.filters else 'all keys'} "
             f"to {rule.target}."
             + (
                 ""

@@ -175,7 +175,7 @@ def test_failure_of_the_alert_task_raises_an_alert(worker, advance, monkeypatch)
         advance(15)
         with pytest.raises(RuntimeError):
             alert_tasks.watch()
-    firing = [(alert.rule.name, alert.standing.about) for alert in selectors.firing()]
+    firing = [(alert.rule.name, alert.state.about) for alert in selectors.firing()]
     assert ("Rs3gwTaskFails", "rs3gw.alerts.tasks.watch") in firing
 
 

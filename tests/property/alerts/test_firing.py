@@ -43,7 +43,7 @@ def written(values):
 
 def evaluate_over_time(rule, values, *, node="node-1", muted=frozenset()):
     """Return every step of repeated evaluations, with its time."""
-    taken, standings = [], {}
+    taken, states = [], {}
     for number in range(len(values)):
         now = START + number * TICK
         known = Facts(
@@ -53,10 +53,10 @@ def evaluate_over_time(rule, values, *, node="node-1", muted=frozenset()):
             rules=[rule],
             with_channels=set() if number in muted else {rule.name},
             spans={(rule.measure, "eu"): written(values[: number + 1])},
-            standings=list(standings.values()),
+            states=list(states.values()),
         )
         for step in decide(known, now):
-            standings[step.standing.about] = step.standing
+            states[step.state.about] = step.state
             taken.append((now, step))
     return taken
 
@@ -87,8 +87,7 @@ def test_notifications_match_reference_model_and_preview(rule, values):
     rule = replace(rule, repeat_seconds=0.0)
     expected = reference_notifications(rule, values)
     taken = [
-        (now, step.notification, step.standing.since)
-        for now, step in evaluate_over_time(rule, values)
+        (now, step.notification, step.state.since) for now, step in evaluate_over_time(rule, values)
     ]
     assert taken == expected
     found = episodes(rule, written(values), START + (len(values) - 1) * TICK)
@@ -104,7 +103,7 @@ def test_alert_fires_and_resolves_once_and_repeats_at_interval(rule, values, mut
     last, at = None, 0.0
     for now, step in evaluate_over_time(rule, values, muted=muted):
         if step.notification is None:
-            last = None if step.standing.ended_at else last
+            last = None if step.state.ended_at else last
             continue
         if step.notification is Notification.FIRES:
             assert last is None

@@ -33,13 +33,13 @@ def test_builtin_rules_match_prometheus_rules():
         other = theirs[rule.name]
         assert other["labels"]["severity"] == rule.severity
         assert int(other["for"][:-1]) * SECONDS[other["for"][-1]] == rule.for_seconds
-        if rule.watched.unit is not Unit.STATE:
+        if rule.measure_spec.unit is not Unit.STATE:
             [*_, text] = re.findall(r"> ([\d.* ]+)", other["expr"])
             limit = prod(map(float, text.split("*")))
-            assert limit * (100 if rule.watched.unit is Unit.PERCENT else 1) == rule.threshold
+            assert limit * (100 if rule.measure_spec.unit is Unit.PERCENT else 1) == rule.threshold
 
 
-def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
+def steps_of(node, up, *, states=(), now=1000.0, dead="node-3"):
     """Return the alert steps of a node whose peer has been dead for ten minutes."""
     known = Facts(
         node=node,
@@ -48,7 +48,7 @@ def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
         rules=DEFAULTS,
         with_channels={rule.name for rule in DEFAULTS},
         spans={("node_failed", dead): [Span(now - 600, now, 1.0)]},
-        standings=standings,
+        states=states,
     )
     return decide(known, now)
 
@@ -56,17 +56,17 @@ def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
 def test_one_live_node_reports_dead_node_and_successor_does_not_repeat():
     assert steps_of("node-2", ["node-1", "node-2"]) == []
     [step] = steps_of("node-1", ["node-1", "node-2"])
-    assert (step.notification, step.standing.about) == (Notification.FIRES, "node-3")
+    assert (step.notification, step.state.about) == (Notification.FIRES, "node-3")
     # The speaker is gone, too, and what it said is known.
-    assert steps_of("node-2", ["node-2"], standings=[step.standing], now=1300.0) == []
+    assert steps_of("node-2", ["node-2"], states=[step.state], now=1300.0) == []
 
 
 def test_alert_of_removed_node_ends_without_notification():
     gone = Standing(rule="Rs3gwDiskFull", node="node-9", since=1.0, told_at=1.0)
-    steps = steps_of("node-1", ["node-1"], standings=[gone])
-    assert [
-        (step.notification, step.standing.node) for step in steps if step.standing.ended_at
-    ] == [(None, "node-9")]
+    steps = steps_of("node-1", ["node-1"], states=[gone])
+    assert [(step.notification, step.state.node) for step in steps if step.state.ended_at] == [
+        (None, "node-9")
+    ]
 
 
 def test_smtp_url_is_parsed_and_password_requires_tls():

@@ -40,7 +40,7 @@ class Command(ReportCommand):
         add_json_to_steps(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
-        self._act(options)
+        self._run_action(options)
         rules = selectors.rules()
         firing = selectors.firing(rules)
         states = selectors.states(rules, firing)
@@ -49,7 +49,7 @@ class Command(ReportCommand):
         lines += table(COLUMNS, map(_cells, states))
         self.show({"firing": alerts, "rules": [_as_json(state) for state in states]}, lines)
 
-    def _act(self, options: dict[str, Any]) -> None:
+    def _run_action(self, options: dict[str, Any]) -> None:
         if options["action"]:
             options = {**options, options["action"]: options["name"]}
         if options["mute"]:

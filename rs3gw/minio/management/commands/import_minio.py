@@ -1,4 +1,4 @@
-"""`rs3gw import_minio`: imports a whole MinIO, or says what would not fit."""
+"""`rs3gw import_minio`: imports a whole MinIO, or does a dry run."""
 
 import argparse
 from collections.abc import Iterator
@@ -51,7 +51,7 @@ class Command(ReportCommand):
         add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        order = Order(
+        spec = Order(
             **{name: options[name] for name in AS_GIVEN},
             secret_key=read_secret(options["secret_key_file"]),
             bucket_export=_read(options["bucket_export"]),
@@ -59,7 +59,7 @@ class Command(ReportCommand):
             bytes_per_second=options["limit"],
             author=AUTHOR,
         )
-        report = services.run(order, is_dry_run=options["dry_run"])
+        report = services.run(spec, is_dry_run=options["dry_run"])
         self.show(asdict(report), _lines(report))
 
 
