@@ -14,7 +14,7 @@ urlpatterns = [
     path("_cluster/", include("replication.peer_urls")),
     path(
         "_cluster/",
-        include(routes(queue_sync.answer, members.answer_peer, issued_sessions.answer_peer)),
+        include(routes(queue_sync.answer, members.serve_report, issued_sessions.serve_sessions)),
     ),
     path("_cluster/", include(routes(daily_usage.answer_peer, task_list.answer_peer))),
 ]

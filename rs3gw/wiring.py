@@ -101,7 +101,7 @@ def _connect_gossip() -> None:
         "regions": (version_status.for_gossip, version_status.save_from_gossip),
         "links": (link_reports.gossip_report, link_reports.save_from_gossip),
         "stability": (eviction.for_gossip, eviction.save_from_gossip),
-        last_use.SECTION: (last_use.for_gossip, last_use.save_from_gossip),
+        last_use.SECTION: (last_use.gossip_section, last_use.save_from_gossip),
     }
     hooks.gossip_sections.update(sections)
 
@@ -130,8 +130,8 @@ def _connect_s3() -> None:
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
     rule_draft.s3_call.connect(_s3_call)
     grant_rows.account_of.connect(users.account_of)
-    quota_usage.account_quotas.connect(quota_checks.of_accounts)
-    moved_bodies.read.connect(tier_reading.read)
+    quota_usage.account_quotas.connect(quota_checks.account_quotas)
+    moved_bodies.read.connect(tier_reading.read_moved_body)
     scrub.check_moved.connect(tier_reading.scrub)
 
 
@@ -181,10 +181,10 @@ def _define_jobs() -> None:
             is_due=import_jobs.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
         ),
-        CopyKind.EMPTY: bulk_jobs.kind(emptying.empty_bucket, "empty"),
-        CopyKind.RESTORE: bulk_jobs.kind(restoring.restore_objects, "restore"),
-        CopyKind.MOVE: bulk_jobs.kind(moving.move_objects, "move"),
-        CopyKind.DELETE: bulk_jobs.kind(moving.delete_objects, "delete-objects"),
+        CopyKind.EMPTY: bulk_jobs.define_kind(emptying.empty_bucket, "empty"),
+        CopyKind.RESTORE: bulk_jobs.define_kind(restoring.restore_objects, "restore"),
+        CopyKind.MOVE: bulk_jobs.define_kind(moving.move_objects, "move"),
+        CopyKind.DELETE: bulk_jobs.define_kind(moving.delete_objects, "delete-objects"),
     }
     node_jobs: dict[str, JobHandler] = {
         JobKind.AUDIT: JobHandler(work=body_checks.check_all),

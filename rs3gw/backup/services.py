@@ -88,7 +88,7 @@ def _body_records(writer: Writer) -> Iterator[bytes]:
 
 def _moved_body_records(writer: Writer) -> Iterator[bytes]:
     try:
-        for sha256, chunks in reading.for_backup():
+        for sha256, chunks in reading.bodies_for_backup():
             yield from writer.body(sha256, chunks)
     except EndpointFailed as error:
         raise BackupError(

@@ -31,7 +31,7 @@ def check_changes(changes: Iterable[Change]) -> list[str]:
                 continue
             text = text_of(policy)
             try:
-                review.check(text, bucket=bucket, stored=text_of(before.get(path, {})))
+                review.validate_policy(text, bucket=bucket, stored=text_of(before.get(path, {})))
             except PolicyError as error:
                 problems.append(change.problem(error.reason, *path, *error.path))
             else:

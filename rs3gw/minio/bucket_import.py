@@ -89,11 +89,11 @@ def _import_setting(
         elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):
             item.result = Result.EXISTS
         elif bucket and not report.is_dry_run:
-            handlers.of(setting).write(bucket, document, author=spec.author)
+            handlers.get_handler(setting).write(bucket, document, author=spec.author)
     if item.result == Result.SKIPPED and not item.notes:
         # MinIO also exports settings that are empty.
         report.items.pop()
-    elif item.result == Result.SKIPPED and handlers.of(setting).setting.protects_objects:
+    elif item.result == Result.SKIPPED and handlers.get_handler(setting).setting.protects_objects:
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 

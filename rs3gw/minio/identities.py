@@ -68,7 +68,7 @@ class IdentityImport:
             if registers.hlc_of(scope, item.name):
                 raise Skipped("It was deleted here.")
             return not self.report.is_dry_run
-        stored = {**stored, "account_id": users.account_in(stored)}
+        stored = {**stored, "account_id": users.account_id_of(stored)}
         if any((stored.get(name) or None) != (value or None) for name, value in wanted.items()):
             advice = " Choose a prefix to import both." if item.kind in ("policy", "group") else ""
             raise Skipped(
@@ -107,7 +107,7 @@ class IdentityImport:
         stored = registers.read(users.USER_SCOPE, name) or {}
         label = f"{name} (MinIO)"
         # An import may have stopped between the two steps below.
-        is_begun = (users.account_in(stored), stored.get("display_name")) == (account, label)
+        is_begun = (users.account_id_of(stored), stored.get("display_name")) == (account, label)
         if not is_begun and self._must_create(
             item, users.USER_SCOPE, account_id=account, policies={}, **values
         ):

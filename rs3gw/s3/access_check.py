@@ -13,11 +13,11 @@ from rs3gw.s3.core import name_checks, routes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
-from rs3gw.s3.core.policies.decision import Question
+from rs3gw.s3.core.policies.decision import AccessQuery
 from rs3gw.s3.core.policies.explanation import Explanation, explain
 from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
-from rs3gw.s3.core.policies.request_facts import Document
-from rs3gw.s3.core.policies.suggestions import did_you_mean, likely_action, likely_key
+from rs3gw.s3.core.policies.request_facts import RequestDocument
+from rs3gw.s3.core.policies.suggestions import did_you_mean, suggest_action, suggest_key
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, checked_version
 from rs3gw.storage import selectors
@@ -25,13 +25,15 @@ from rs3gw.storage import selectors
 _BYPASS = "s3:BypassGovernanceRetention"
 _LISTINGS = frozenset({"ListMultipartUploads", "ListObjects", "ListObjectVersions"})
 # The plainest operation that needs each action; later entries win.
-_OPERATION_OF = {
+_OPERATION_BY_ACTION = {
     **{actions_of(name, has_version=False)[0]: name for name in OPERATIONS},
     **{f"s3:{name}": name for name in OPERATIONS if action_names.find(f"s3:{name}")},
     _BYPASS: "DeleteObject",
 }
-_OPERATION_OF |= {versioned: _OPERATION_OF[plain] for plain, versioned in VERSION_ACTIONS.items()}
-ACTIONS = sorted(_OPERATION_OF)
+_OPERATION_BY_ACTION |= {
+    versioned: _OPERATION_BY_ACTION[plain] for plain, versioned in VERSION_ACTIONS.items()
+}
+ACTIONS = sorted(_OPERATION_BY_ACTION)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,7 +59,7 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class _GivenContext:
+class _OverriddenContext:
     given: Mapping[str, tuple[str, ...]]
     rest: Context
 
@@ -65,47 +67,47 @@ class _GivenContext:
         return self.given.get(key) or self.rest.get(key, default)
 
 
-def check(attempt: Attempt) -> Explanation:
+def explain_attempt(attempt: Attempt) -> Explanation:
     """Return whether this node would allow a request now, and why.
 
     Raises:
         Rs3gwError: The attempt names something that does not exist, or is incomplete.
     """
-    action = _action(attempt.action)
-    request, given = _request(attempt, action), _condition_values(attempt.conditions)
+    action = _parse_action(attempt.action)
+    request, given = _build_request(attempt, action), _condition_values(attempt.conditions)
     resource = "arn:aws:s3:::" + (
         "/".join(filter(None, (request.target.bucket, request.target.key))) or "*"
     )
-    request.caller, refusal = _caller(attempt)
+    request.caller, refusal = _resolve_caller(attempt)
     if refusal:
         return Explanation(False, "credentials", refusal, action, resource)
-    questions: list[Question] = []
+    questions: list[AccessQuery] = []
 
-    def record(question: Question) -> Question:
-        questions.append(replace(question, context=_GivenContext(given, question.context)))
+    def record(question: AccessQuery) -> AccessQuery:
+        questions.append(replace(question, context=_OverriddenContext(given, question.context)))
         return questions[-1]
 
     request.on_question = record
     try:
-        authorization.check(request, request.operation)
+        authorization.authorize(request, request.operation)
     except S3Error as error:
         if error.code != "AccessDenied":
             raise
         last = explain(questions[-1]) if questions else None
         if last is not None and not last.is_allowed:
-            return _with_cause(last, action, request)
+            return _with_deciding_action(last, action, request)
         summary = "The bucket's owner is not the one in x-amz-expected-bucket-owner."
         return Explanation(False, "other_account", summary, action, resource)
-    if blocked := _blocked_acl(request):
+    if blocked := _acl_refusal(request):
         return Explanation(False, *blocked, action, resource)
     if not questions:
         summary = "The account owns the bucket, which has no policy."
         return Explanation(True, "owner", summary, action, resource)
     asked = next((one for one in questions if one.action == action), questions[0])
-    return _with_cause(explain(asked), action, request)
+    return _with_deciding_action(explain(asked), action, request)
 
 
-def _with_cause(found: Explanation, action: str, request: S3Request) -> Explanation:
+def _with_deciding_action(found: Explanation, action: str, request: S3Request) -> Explanation:
     """Add to the summary why an action other than the requested one decides."""
     if found.action == action:
         return found
@@ -117,7 +119,7 @@ def _with_cause(found: Explanation, action: str, request: S3Request) -> Explanat
     return replace(found, summary=f"{cause} {found.summary}")
 
 
-def _blocked_acl(request: S3Request) -> tuple[str, str] | None:
+def _acl_refusal(request: S3Request) -> tuple[str, str] | None:
     """Return the reason and summary if the bucket refuses the access control list of an upload."""
     if request.operation != "PutObject":
         return None
@@ -134,23 +136,27 @@ def _blocked_acl(request: S3Request) -> tuple[str, str] | None:
     return None
 
 
-def _invalid(message: str) -> S3Error:
+def _invalid_argument(message: str) -> S3Error:
     return S3Error("InvalidArgument", message)
 
 
-def _action(given: str) -> str:
+def _parse_action(given: str) -> str:
     name = given if ":" in given else f"s3:{given}"
     action = action_names.find(name)
     if action is None:
-        raise _invalid(f"There is no action {name[:100]}.{did_you_mean(likely_action(name))}")
-    if action.name not in _OPERATION_OF:
-        raise _invalid(f"No S3 request here is decided by {action.name}. Choose another action.")
+        raise _invalid_argument(
+            f"There is no action {name[:100]}.{did_you_mean(suggest_action(name))}"
+        )
+    if action.name not in _OPERATION_BY_ACTION:
+        raise _invalid_argument(
+            f"No S3 request here is decided by {action.name}. Choose another action."
+        )
     return action.name
 
 
-def _request(attempt: Attempt, action: str) -> S3Request:
-    operation = _OPERATION_OF[action]
-    headers = {name.lower(): value for name, value in _pairs(attempt.headers, ":")}
+def _build_request(attempt: Attempt, action: str) -> S3Request:
+    operation = _OPERATION_BY_ACTION[action]
+    headers = {name.lower(): value for name, value in _parse_pairs(attempt.headers, ":")}
     # A request has one character for each byte of a header.
     headers = {name: value.encode().decode("latin-1") for name, value in headers.items()}
     if action == _BYPASS:
@@ -159,10 +165,10 @@ def _request(attempt: Attempt, action: str) -> S3Request:
     request = S3Request("HEAD", "", "", headers, {})
     is_copy = operation == "PutObject" and "x-amz-copy-source" in headers
     request.operation = "CopyObject" if is_copy else operation
-    request.target = _target(attempt, action)
+    request.target = _build_target(attempt, action)
     scheme = "https" if attempt.is_secure else "http"
-    request.client = forwarded.Client(_address(attempt.source_ip), scheme, "")
-    request.document = b"", Document()
+    request.client = forwarded.Client(_parse_address(attempt.source_ip), scheme, "")
+    request.document = b"", RequestDocument()
     if operation in _LISTINGS:
         request.query = {"prefix": attempt.key}
     if request.target.bucket and operation != "CreateBucket":
@@ -174,56 +180,68 @@ def _request(attempt: Attempt, action: str) -> S3Request:
     return request
 
 
-def _target(attempt: Attempt, action: str) -> routes.Target:
+def _build_target(attempt: Attempt, action: str) -> routes.Target:
     if action == "s3:ListAllMyBuckets":
         return routes.Target("", "")
     if not attempt.bucket:
-        raise _invalid(f"{action} needs a bucket.")
-    if all(one.scope != "object" for one in action_names.matching(action)):
+        raise _invalid_argument(f"{action} needs a bucket.")
+    if all(one.scope != "object" for one in action_names.matching_actions(action)):
         return routes.Target(attempt.bucket, "")
     if not attempt.key:
-        raise _invalid(f"{action} needs the key of an object.")
+        raise _invalid_argument(f"{action} needs the key of an object.")
     name_checks.check_key(attempt.key)
     return routes.Target(attempt.bucket, attempt.key)
 
 
-def _address(given: str) -> str:
+def _parse_address(given: str) -> str:
     try:
         return given and str(ip_address(given))
     except ValueError:
-        raise _invalid("The source address must be an IP address, such as 192.0.2.7.") from None
+        raise _invalid_argument(
+            "The source address must be an IP address, such as 192.0.2.7."
+        ) from None
 
 
-def _pairs(text: str, separator: str) -> Iterator[tuple[str, str]]:
+def _parse_pairs(text: str, separator: str) -> Iterator[tuple[str, str]]:
     for line in filter(str.strip, text.splitlines()):
         name, found, value = line.partition(separator)
         if not found:
-            raise _invalid(f"Write {line[:100]!r} as NAME{separator}VALUE, one on each line.")
+            raise _invalid_argument(
+                f"Write {line[:100]!r} as NAME{separator}VALUE, one on each line."
+            )
         yield name.strip(), value.strip()
 
 
 def _condition_values(text: str) -> dict[str, tuple[str, ...]]:
     values: dict[str, tuple[str, ...]] = {}
-    for name, value in _pairs(text, "="):
+    for name, value in _parse_pairs(text, "="):
         key = condition_keys.find(name)
         if key is None:
-            raise _invalid(f"There is no key {name[:100]}.{did_you_mean(likely_key(name))}")
+            raise _invalid_argument(
+                f"There is no key {name[:100]}.{did_you_mean(suggest_key(name))}"
+            )
         if key.is_never_set or name.lower() in IDENTITY_KEYS:
-            raise _invalid(f"No request can choose the value of {name[:100]}. Leave it out.")
+            raise _invalid_argument(
+                f"No request can choose the value of {name[:100]}. Leave it out."
+            )
         values[name.lower()] = (*values.get(name.lower(), ()), value)
     return values
 
 
-def _caller(attempt: Attempt) -> tuple[Identity, str]:
+def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
     """Return the caller, and why its credentials are refused; "" if they are accepted."""
     claim = ANONYMOUS.claim._replace(scope="s3", amz_date=f"{clock.utcnow():%Y%m%dT%H%M%SZ}")
     key_id = attempt.access_key_id
     if key_id:
         row = access_keys.find_key(key_id)
         if row is None and sessions.KEY_ID.fullmatch(key_id):
-            raise _invalid("Only its token has a session's policies. Ask for its user instead.")
+            raise _invalid_argument(
+                "Only its token has a session's policies. Ask for its user instead."
+            )
         if row is not None and attempt.user not in ("", row.owner):
-            raise _invalid(f"This access key belongs to {row.owner}, not to {attempt.user}.")
+            raise _invalid_argument(
+                f"This access key belongs to {row.owner}, not to {attempt.user}."
+            )
         try:
             key = authentication.usable_key(key_id, "")
         except S3Error as error:
@@ -231,7 +249,7 @@ def _caller(attempt: Attempt) -> tuple[Identity, str]:
         return Identity(key_id, key.user_id, key.account_id, b"", claim, key.rights), ""
     if not attempt.user:
         return ANONYMOUS, ""
-    user = cached_users.user(attempt.user)
+    user = cached_users.find_user(attempt.user)
     if user is None:
         raise users.NoSuchUser(f"There is no user {attempt.user}. Give the ID of a user.")
     if not user.is_enabled:

@@ -9,7 +9,7 @@ from django.http.response import HttpResponseBase
 from rs3gw.common import clock, identity
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import log_names
-from rs3gw.s3.request import Access, S3Request
+from rs3gw.s3.request import AccessLogEntry, S3Request
 from rs3gw.storage.models import Bucket
 
 SETTING = "logging"
@@ -18,14 +18,14 @@ _PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
 
 
 def is_logged(bucket: Bucket) -> bool:
-    return SETTING in bucket_settings.of(bucket).texts
+    return SETTING in bucket_settings.for_bucket(bucket).texts
 
 
-def own_access(
+def request_access(
     request: S3Request, operation: str, response: HttpResponseBase, bytes_in: int
-) -> Access:
+) -> AccessLogEntry:
     """Return the log entry of a completed request, for the bucket that it was sent to."""
-    return Access(
+    return AccessLogEntry(
         request.bucket,
         log_names.NAMES[operation],
         request.form_key or request.target.key,
@@ -47,35 +47,38 @@ def _object_size(
     return bytes_in if operation in ("PutObject", "UploadPart") else request.stored_bytes
 
 
-def lines_of(
-    request: S3Request, accesses: Iterable[Access], response: HttpResponseBase, seconds: float
+def format_lines(
+    request: S3Request,
+    accesses: Iterable[AccessLogEntry],
+    response: HttpResponseBase,
+    seconds: float,
 ) -> list[tuple[str, str]]:
     """Return the name of the bucket and the line for each access; "-" for what is unknown."""
     headers, caller = request.headers, request.caller
-    sender = _joined(
+    sender = _join_fields(
         f"[{clock.utcnow():%d/%b/%Y:%H:%M:%S} +0000]",
-        _escaped(request.client.address),
+        _escape_field(request.client.address),
         caller.user_id or caller.owner,
         request.request_id,
     )
-    connection = _joined(
+    connection = _join_fields(
         identity.load().node_id,
         caller.access_key_id and ("SigV4" if caller.claim.scope else "SigV2"),
         "",
         caller.access_key_id and ("AuthHeader" if "authorization" in headers else "QueryString"),
-        _escaped(headers.get("host", "")),
+        _escape_field(headers.get("host", "")),
         *[""] * 3,
     )
     lines = []
     for access in accesses:
         status, error_code = access.outcome or (response.status_code, request.error_code)
         is_request = access.is_request
-        line = _joined(
+        line = _join_fields(
             access.bucket.owner,
             access.bucket.name,
             sender,
             access.name,
-            _escaped(access.key),
+            _escape_field(access.key),
             is_request and _request_line(request),
             status,
             error_code,
@@ -83,9 +86,9 @@ def lines_of(
             access.size_bytes is not None and str(access.size_bytes),
             is_request and str(round(seconds * 1000)),
             "",
-            is_request and _quoted(headers.get("referer", "-").partition("?")[0]),
-            is_request and _quoted(headers.get("user-agent", "-")),
-            _escaped(access.version_id or ""),
+            is_request and _quote_field(headers.get("referer", "-").partition("?")[0]),
+            is_request and _quote_field(headers.get("user-agent", "-")),
+            _escape_field(access.version_id or ""),
             connection,
         )
         lines.append((access.bucket.name, f"{line}\n"))
@@ -94,10 +97,13 @@ def lines_of(
 
 def _request_line(request: S3Request) -> str:
     query = "&".join(
-        f"{_escaped(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _escaped(value)}"
+        f"{_escape_field(name)}="
+        f"{'hidden' if _SECRET_PARAMETER.search(name) else _escape_field(value)}"
         for name, value in request.query.items()
     )
-    return _quoted(f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1")
+    return _quote_field(
+        f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1"
+    )
 
 
 def _bytes_sent(request: S3Request, response: HttpResponseBase) -> int:
@@ -106,13 +112,13 @@ def _bytes_sent(request: S3Request, response: HttpResponseBase) -> int:
     return int(response.get("Content-Length") or len(getattr(response, "content", b"")))
 
 
-def _joined(*fields: object) -> str:
+def _join_fields(*fields: object) -> str:
     return " ".join(str(field or "-") for field in fields)
 
 
-def _escaped(text: str) -> str:
+def _escape_field(text: str) -> str:
     return quote(text[:1024], safe="/:", errors="replace")
 
 
-def _quoted(text: str) -> str:
+def _quote_field(text: str) -> str:
     return f'"{quote(text[:4096], safe=_PRINTABLE, errors="replace")}"'

@@ -9,7 +9,7 @@ from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.policies import acl, replication
-from rs3gw.s3.core.policies.decision import Question, decide
+from rs3gw.s3.core.policies.decision import AccessQuery, decide
 from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.storage.models import Bucket
 
@@ -18,54 +18,56 @@ class BucketRules:
     """See `replication.regions.gate.s3_rules.S3Rules`."""
 
     def is_opened_to(self, bucket: Bucket, account: str) -> bool:
-        policy = _policy(bucket)
+        policy = _replication_policy(bucket)
         if policy is None:
             return False
-        question = _question(bucket, account, replication.REPLICATE_OBJECT, "")
-        return decide(replace(question, bucket_policy=replication.for_any_key(policy)))
+        question = _access_query(bucket, account, replication.REPLICATE_OBJECT, "")
+        return decide(
+            replace(question, bucket_policy=replication.allows_ignoring_resources(policy))
+        )
 
     def allows(self, bucket: Bucket, account: str, action: str, key: str) -> bool:
-        question = _question(bucket, account, action, key)
-        return decide(replace(question, bucket_policy=_policy(bucket)))
+        question = _access_query(bucket, account, action, key)
+        return decide(replace(question, bucket_policy=_replication_policy(bucket)))
 
     def denies(self, bucket: Bucket, account: str, action: str, key: str) -> bool:
-        policy = _policy(bucket)
+        policy = _replication_policy(bucket)
         if policy is None:
             return False
-        question = _question(bucket, account, action, key)
-        denials = replication.denials(policy)
+        question = _access_query(bucket, account, action, key)
+        denials = replication.replication_denials(policy)
         return not decide(replace(question, bucket_policy=denials, is_implied=True))
 
     def blocks_public_acls(self, bucket: Bucket) -> bool:
-        return bucket_settings.of(bucket).public_access_block.block_public_acls
+        return bucket_settings.for_bucket(bucket).public_access_block.block_public_acls
 
     def is_public_acl(self, value: Mapping[str, Any]) -> bool:
         return bool(value) and acl.is_public_acl(acl.from_json(value))
 
     def has_object_lock(self, bucket: Bucket) -> bool:
-        return bucket_settings.of(bucket).lock is not None
+        return bucket_settings.for_bucket(bucket).lock is not None
 
     def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
-        configuration = bucket_settings.of(bucket).lock
+        configuration = bucket_settings.for_bucket(bucket).lock
         if configuration is None or configuration.default is None:
             return {}
         default = configuration.default
-        return {"mode": default.mode, "until": object_lock.date_text(default.until(written_at))}
+        return {"mode": default.mode, "until": object_lock.format_date(default.until(written_at))}
 
 
-def _policy(bucket: Bucket) -> Policy | None:
-    config = bucket_settings.of(bucket)
+def _replication_policy(bucket: Bucket) -> Policy | None:
+    config = bucket_settings.for_bucket(bucket)
     return None if config.policy is None else replication.with_roles_as_accounts(config.policy)
 
 
-def _question(bucket: Bucket, account: str, action: str, key: str) -> Question:
+def _access_query(bucket: Bucket, account: str, action: str, key: str) -> AccessQuery:
     now = clock.utcnow()
-    return Question(
+    return AccessQuery(
         principal=Principal(account),
         action=action,
         resource=f"arn:aws:s3:::{bucket.name}/{key}",
         bucket_owner=bucket.owner,
-        public_access_block=bucket_settings.of(bucket).public_access_block,
+        public_access_block=bucket_settings.for_bucket(bucket).public_access_block,
         context={
             "aws:currenttime": (now.strftime("%Y-%m-%dT%H:%M:%SZ"),),
             "aws:epochtime": (str(int(now.timestamp())),),

@@ -16,7 +16,7 @@ from rs3gw.s3.accounts import cached_users, last_use, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE
 from rs3gw.s3.core import chunked_bodies, routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, wire_text
+from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, decode_header_utf8
 
 CACHE_KEYS_MAX = 10_000
 SIGNED_PREFIX = "STREAMING-AWS4-"
@@ -37,18 +37,18 @@ URL_V2 = ANONYMOUS.claim._replace(expires_seconds=0)
 USE_V4 = "Please use AWS4-HMAC-SHA256 (signature_version='s3v4' in boto3)."
 
 
-def token_of(request: S3Request) -> str:
+def session_token_of(request: S3Request) -> str:
     """Return the session token in a request's header or URL; "" without one."""
     query = request.query
     return request.headers.get(TOKEN) or query.get("X-Amz-Security-Token") or query.get(TOKEN, "")
 
 
-def usable_key(access_key_id: str, token: str) -> cached_users.KeyFacts:
+def usable_key(access_key_id: str, token: str) -> cached_users.CachedKey:
     """Return an access key or a session that is accepted now; else raise the reason."""
-    key = cached_users.key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
+    key = cached_users.find_key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
     if key is None and sessions.KEY_ID.fullmatch(access_key_id):
         if token:
-            return sessions.key_of(access_key_id, token)
+            return sessions.as_access_key(access_key_id, token)
         problem = "Temporary credentials need their session token (X-Amz-Security-Token)."
     elif key is None or not key.is_enabled:
         problem = "The access key does not exist on this node, or was revoked."
@@ -71,22 +71,26 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
     """
     headers, query, declared = request.headers, request.query, request.declared_sha256
     if query:
-        _check_single(request)
+        _check_single_signature(request)
         if signature_v2.KEY_PARAMETER in query:
             return _authenticate_url_v2(request)
     is_in_header = headers.get("authorization", "").startswith("AWS4-")
-    claim = signature_v4.claim_from_headers(headers) if is_in_header else _claim_in_url(request)
+    claim = signature_v4.parse_header_signature(headers) if is_in_header else _claim_in_url(request)
     if declared not in _PAYLOAD_KINDS and not _SHA256.fullmatch(declared):
-        raise _unknown_payload(declared)
+        raise _unknown_payload_error(declared)
     if claim is None:
         if declared.startswith(SIGNED_PREFIX):
             raise S3Error("AccessDenied", "The chunks are signed, but the request is not.")
         return ANONYMOUS
-    key = cached_users.key(claim.access_key_id) if _KEY_ID.fullmatch(claim.access_key_id) else None
+    key = (
+        cached_users.find_key(claim.access_key_id)
+        if _KEY_ID.fullmatch(claim.access_key_id)
+        else None
+    )
     if key is None or key.ends_at or not (key.is_enabled and key.is_user_enabled):
-        key = usable_key(claim.access_key_id, token_of(request))
+        key = usable_key(claim.access_key_id, session_token_of(request))
     if not "".join(headers.values()).isascii():
-        headers = {name: wire_text(value) for name, value in headers.items()}
+        headers = {name: decode_header_utf8(value) for name, value in headers.items()}
     signature_v4.check_time(claim, clock.now())
     is_presigned = claim.expires_seconds is not None
     signing_key = _signing_key(key.sealed_secret, claim.scope, service, is_presigned=is_presigned)
@@ -103,18 +107,18 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
     )
     text = signature_v4.string_to_sign(claim.amz_date, claim.scope, canonical)
     if not hmac.compare_digest(signature_v4.sign(signing_key, text), claim.signature):
-        raise _mismatch(
-            _what_was_signed(claim, canonical, text),
-            _advice(request, claim, canonical, signing_key),
+        raise _signature_mismatch(
+            _signature_details(claim, canonical, text),
+            _mismatch_advice(request, claim, canonical, signing_key),
         )
-    last_use.note(key.access_key_id)
+    last_use.record_use(key.access_key_id)
     return Identity(
         claim.access_key_id, key.user_id, key.account_id, signing_key, claim, key.rights
     )
 
 
-def _advice(
-    request: S3Request, claim: signature_v4.Claim, canonical: str, signing_key: bytes
+def _mismatch_advice(
+    request: S3Request, claim: signature_v4.SignatureParams, canonical: str, signing_key: bytes
 ) -> str:
     """Return advice for a wrong signature: a proxy may have changed the Host header."""
     line = f"\nhost:{request.headers.get('host', '')}\n"
@@ -124,34 +128,34 @@ def _advice(
         text = signature_v4.string_to_sign(claim.amz_date, claim.scope, other)
         return signature_v4.matches(signature_v4.sign(signing_key, text), claim.signature)
 
-    return hosts.advice_for(request.headers, is_signed_for)
+    return hosts.signature_advice(request.headers, is_signed_for)
 
 
 def _authenticate_url_v2(request: S3Request) -> Identity:
     if not settings.RS3GW_SIGNATURE_V2_URLS:
         raise S3Error("InvalidRequest", f"Signature version 2 is switched off here. {USE_V4}")
-    claim = signature_v2.claim_from_query(request.query)
-    token = token_of(request)
+    claim = signature_v2.parse_query_signature(request.query)
+    token = session_token_of(request)
     key = usable_key(claim.access_key_id, token)
     signature_v2.check_time(claim, clock.now())
     _check_coverage_v2(request)
-    own_bucket = hosts.bucket_in(request.headers.get("host", ""))
+    own_bucket = hosts.bucket_from_host(request.headers.get("host", ""))
     headers = {**request.headers_of_url, **request.headers, **({TOKEN: token} if token else {})}
     texts = signature_v2.strings_to_sign(
         method=request.method,
         path=f"/{own_bucket}{request.raw_path}" if own_bucket else request.raw_path,
         pairs=request.query_pairs,
-        headers={name: wire_text(value) for name, value in headers.items()},
+        headers={name: decode_header_utf8(value) for name, value in headers.items()},
         expires=claim.expires,
     )
-    secret = _secret(key.sealed_secret)
+    secret = _decrypt_secret(key.sealed_secret)
     if not any(
         signature_v4.matches(signature_v2.sign(secret, text), claim.signature) for text in texts
     ):
         details = {"AWSAccessKeyId": claim.access_key_id, "SignatureProvided": claim.signature}
         may_show = _CUSTOMER_KEY not in texts[0]
-        raise _mismatch(details | {"StringToSign": texts[0]} if may_show else details)
-    last_use.note(key.access_key_id)
+        raise _signature_mismatch(details | {"StringToSign": texts[0]} if may_show else details)
+    last_use.record_use(key.access_key_id)
     return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2, key.rights)
 
 
@@ -164,12 +168,14 @@ def _check_coverage_v2(request: S3Request) -> None:
         raise S3Error("InvalidRequest", f"Signature version 2 does not cover {names}. {USE_V4}")
     declared = request.declared_sha256
     if declared not in _PAYLOAD_KINDS and not _SHA256.fullmatch(declared):
-        raise _unknown_payload(declared)
+        raise _unknown_payload_error(declared)
     if declared.startswith(SIGNED_PREFIX):
         raise S3Error("InvalidRequest", f"Signature version 2 cannot sign chunks. {USE_V4}")
 
 
-def _what_was_signed(claim: signature_v4.Claim, canonical: str, text: str) -> Mapping[str, str]:
+def _signature_details(
+    claim: signature_v4.SignatureParams, canonical: str, text: str
+) -> Mapping[str, str]:
     """Return details that help the author of a client to find the mistake."""
     details = {
         "AWSAccessKeyId": claim.access_key_id,
@@ -179,7 +185,7 @@ def _what_was_signed(claim: signature_v4.Claim, canonical: str, text: str) -> Ma
     return details if _CUSTOMER_KEY in canonical else details | {"CanonicalRequest": canonical}
 
 
-def _unknown_payload(declared: str) -> S3Error:
+def _unknown_payload_error(declared: str) -> S3Error:
     if declared.startswith("STREAMING-AWS4-ECDSA"):
         return S3Error("NotImplemented", "Chunks that are signed with ECDSA are not supported.")
     return S3Error(
@@ -211,14 +217,14 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
         )
     key_id = fields["awsaccesskeyid"]
     key = usable_key(key_id, fields.get(TOKEN, ""))
-    secret = _secret(key.sealed_secret).encode()
+    secret = _decrypt_secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
     return Identity(key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim, key.rights)
 
 
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
-    claim = signature_v4.claim_from_form(fields)
+    claim = signature_v4.parse_form_signature(fields)
     key = usable_key(claim.access_key_id, fields.get(TOKEN, ""))
     signing_key = _signing_key(key.sealed_secret, claim.scope, signature_v4.SERVICE)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
@@ -229,10 +235,12 @@ def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
 
 def _check_signature(expected: str, given: str) -> None:
     if not signature_v4.matches(expected, given):
-        raise _mismatch()
+        raise _signature_mismatch()
 
 
-def _mismatch(details: Mapping[str, str] | None = None, advice: str = hosts.CHECK_KEY) -> S3Error:
+def _signature_mismatch(
+    details: Mapping[str, str] | None = None, advice: str = hosts.CHECK_KEY
+) -> S3Error:
     return S3Error(
         "SignatureDoesNotMatch",
         "The request signature we calculated does not match the signature you provided. " + advice,
@@ -240,7 +248,7 @@ def _mismatch(details: Mapping[str, str] | None = None, advice: str = hosts.CHEC
     )
 
 
-def _check_single(request: S3Request) -> None:
+def _check_single_signature(request: S3Request) -> None:
     """Refuse a request with two signatures: only one of them would be checked."""
     query, in_header = request.query, bool(request.headers.get("authorization"))
     if in_header + (signature_v2.KEY_PARAMETER in query) + (not _URL_V4.isdisjoint(query)) > 1:
@@ -251,20 +259,20 @@ def _check_single(request: S3Request) -> None:
         )
 
 
-def _claim_in_url(request: S3Request) -> signature_v4.Claim | None:
+def _claim_in_url(request: S3Request) -> signature_v4.SignatureParams | None:
     """Return a presigned URL's signature, None without one; refuse other kinds of signatures."""
     authorization = request.headers.get("authorization", "")
     if authorization.startswith("AWS "):
         message = f"Signature version 2 is accepted in presigned URLs only. {USE_V4}"
         raise S3Error("InvalidRequest", message)
     if not _URL_V4.isdisjoint(request.query):
-        return signature_v4.claim_from_query(request.query_pairs)
+        return signature_v4.parse_query_signature(request.query_pairs)
     if authorization:
         raise S3Error("InvalidArgument", "Unsupported Authorization Type")
     return None
 
 
-def _payload_hash(request: S3Request, claim: signature_v4.Claim) -> str:
+def _payload_hash(request: S3Request, claim: signature_v4.SignatureParams) -> str:
     if claim.expires_seconds is None:
         declared = request.headers.get("x-amz-content-sha256", "")
         if not declared:
@@ -284,9 +292,9 @@ def _signing_key(
     """Check a scope, and return its signing key."""
     regions = (settings.RS3GW_REGION, CLASSIC_REGION)
     signature_v4.check_scope(scope, regions=regions, service=service, is_presigned=is_presigned)
-    return signature_v4.signing_key(_secret(sealed_secret), scope)
+    return signature_v4.signing_key(_decrypt_secret(sealed_secret), scope)
 
 
 @lru_cache(maxsize=CACHE_KEYS_MAX)
-def _secret(sealed_secret: str) -> str:
+def _decrypt_secret(sealed_secret: str) -> str:
     return secretbox.unseal(sealed_secret, purpose=PURPOSE).decode()

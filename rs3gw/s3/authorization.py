@@ -7,25 +7,25 @@ from typing import NamedTuple
 from rs3gw.s3 import bucket_settings, policy_context
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.acl import allows, without_public
+from rs3gw.s3.core.policies.acl import allows, without_public_grants
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
-from rs3gw.s3.core.policies.condition_keys import RequestContext, is_of_content
-from rs3gw.s3.core.policies.decision import Question, Rights, could_allow, decide
-from rs3gw.s3.core.policies.model import Ask, Context, Principal
+from rs3gw.s3.core.policies.condition_keys import RequestContext, depends_on_content
+from rs3gw.s3.core.policies.decision import AccessQuery, Rights, could_allow, decide
+from rs3gw.s3.core.policies.model import Context, PolicyQuery, Principal
 from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, DOCUMENT_OPERATIONS
 from rs3gw.s3.request import Identity, S3Request
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 # Actions that do not depend on who owns the stored object, so it need not be read.
-_OF_BUCKET = frozenset({"s3:PutObject", "s3:DeleteObject", "s3:DeleteObjectVersion"})
-_OF_UPLOAD = frozenset({"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"})
+_BUCKET_LEVEL_ACTIONS = frozenset({"s3:PutObject", "s3:DeleteObject", "s3:DeleteObjectVersion"})
+_UPLOAD_ACTIONS = frozenset({"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"})
 # These operations check each key themselves.
 _CHECKED_ELSEWHERE = frozenset({"DeleteObjects", "PostObject"})
 _NO_BUCKET = frozenset({"CreateBucket", "ListBuckets"})
 # Actions that a write needs beside s3:PutObject when it has one of these headers.
-_EXTRAS = {
+_EXTRA_ACTIONS = {
     "x-amz-tagging": "s3:PutObjectTagging",
     "x-amz-acl": "s3:PutObjectAcl",
     "x-amz-grant-read": "s3:PutObjectAcl",
@@ -37,9 +37,9 @@ _EXTRAS = {
     "x-amz-object-lock-legal-hold": "s3:PutObjectLegalHold",
 }
 # Extras that the WRITE permission of an access control list includes.
-_OF_WRITE_LIST = frozenset({"s3:PutObjectAcl", "s3:PutObjectTagging"})
+_IMPLIED_BY_ACL_WRITE = frozenset({"s3:PutObjectAcl", "s3:PutObjectTagging"})
 _WRITES = frozenset({"PutObject", "CopyObject", "CreateMultipartUpload"})
-_OF_KEY = frozenset({"PutObject", "DeleteObject", "UploadPart"})
+_KEY_WRITE_OPERATIONS = frozenset({"PutObject", "DeleteObject", "UploadPart"})
 _BYPASS = "x-amz-bypass-governance-retention"
 DENIED = "Access Denied"
 _NO_CONTEXT: dict[str, tuple[str, ...]] = {}
@@ -62,7 +62,7 @@ class Target(NamedTuple):
     etag: str | None = None
 
 
-def check(request: S3Request, operation: str) -> None:
+def authorize(request: S3Request, operation: str) -> None:
     """Refuse an operation that the caller may not do."""
     if operation in _NO_BUCKET:
         _check_without_bucket(request, operation)
@@ -78,38 +78,42 @@ def check(request: S3Request, operation: str) -> None:
     caller = request.caller
     is_owner = caller.rights is None and caller.user_id == caller.owner == bucket.owner
     # The owner of a bucket without restrictions needs a check only for objects of other accounts.
-    if not (is_owner and request.settings.is_open and (not target.key or operation in _OF_KEY)):
+    if not (
+        is_owner
+        and request.settings.is_open
+        and (not target.key or operation in _KEY_WRITE_OPERATIONS)
+    ):
         for action in actions_of(operation, has_version=version_id is not None):
-            require(request, action, target)
-    if operation in _WRITES and not _EXTRAS.keys().isdisjoint(headers):
-        _check_extras(request, target)
+            require_action(request, action, target)
+    if operation in _WRITES and not _EXTRA_ACTIONS.keys().isdisjoint(headers):
+        _check_extra_actions(request, target)
     if _BYPASS in headers and headers[_BYPASS].lower() == "true":
-        require(request, "s3:BypassGovernanceRetention", target)
+        require_action(request, "s3:BypassGovernanceRetention", target)
 
 
-def check_put(request: S3Request) -> None:
+def authorize_put(request: S3Request) -> None:
     """Refuse a PutObject that the caller may not do."""
     target = Target(request.bucket, request.target.key)
-    require(request, "s3:PutObject", target)
-    _check_extras(request, target)
+    require_action(request, "s3:PutObject", target)
+    _check_extra_actions(request, target)
 
 
-def _check_extras(request: S3Request, target: Target) -> None:
-    asked = {action for header, action in _EXTRAS.items() if header in request.headers}
-    principal = (request.caller.rights or _plain_rights(request.caller)).principal
+def _check_extra_actions(request: S3Request, target: Target) -> None:
+    asked = {action for header, action in _EXTRA_ACTIONS.items() if header in request.headers}
+    principal = (request.caller.rights or _default_rights(request.caller)).principal
     for action in sorted(asked):
         is_implied = not principal.is_user and (
-            (action in _OF_WRITE_LIST and _may_write_by_list(principal, target.bucket))
+            (action in _IMPLIED_BY_ACL_WRITE and _acl_allows_write(principal, target.bucket))
             or (action == "s3:PutObjectAcl" and _grants_owners_only(request, principal))
         )
-        require(request, action, target, is_implied=is_implied)
+        require_action(request, action, target, is_implied=is_implied)
 
 
-def _may_write_by_list(principal: Principal, bucket: Bucket) -> bool:
-    config = bucket_settings.of(bucket)
+def _acl_allows_write(principal: Principal, bucket: Bucket) -> bool:
+    config = bucket_settings.for_bucket(bucket)
     acl = config.acl_of(bucket)
     if config.public_access_block.ignore_public_acls:
-        acl = without_public(acl)
+        acl = without_public_grants(acl)
     return config.ownership != "BucketOwnerEnforced" and allows(acl, principal, "WRITE")
 
 
@@ -126,7 +130,9 @@ def _grants_owners_only(request: S3Request, principal: Principal) -> bool:
     return acl is not None and {g.grantee for g in acl.grants} <= {owner, bucket_owner}
 
 
-def require(request: S3Request, action: str, target: Target, *, is_implied: bool = False) -> None:
+def require_action(
+    request: S3Request, action: str, target: Target, *, is_implied: bool = False
+) -> None:
     """Refuse an action that the caller may not do.
 
     Args:
@@ -134,15 +140,15 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
         is_implied: The action only accompanies an allowed one, so only a Deny refuses it.
     """
     bucket, caller = target.bucket, request.caller
-    config = request.settings if bucket is request.bucket else bucket_settings.of(bucket)
+    config = request.settings if bucket is request.bucket else bucket_settings.for_bucket(bucket)
     owns_bucket = (
         caller.owner == bucket.owner and caller.user_id in ("", caller.owner) and not caller.rights
     )
     is_open = owns_bucket and config.is_open
-    if is_open and (not target.key or action in _OF_BUCKET):
+    if is_open and (not target.key or action in _BUCKET_LEVEL_ACTIONS):
         return
     entry = None
-    if target.key and action not in _OF_BUCKET and action not in _OF_UPLOAD:
+    if target.key and action not in _BUCKET_LEVEL_ACTIONS and action not in _UPLOAD_ACTIONS:
         entry = request.find_version(bucket, target.key, target.version_id)
     # The bucket's owner may do anything to its own objects.
     if is_open and (entry is None or entry.headers.owner in ("", bucket.owner)):
@@ -150,19 +156,21 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
     # Only callers who may list a bucket learn which keys do not exist.
     is_read = target.key and action.startswith("s3:Get")
     if is_read and (entry is None or entry.is_delete_marker) and not owns_bucket:
-        require(request, "s3:ListBucket", Target(bucket, prefix=target.key))
-    elif not _is_allowed(request, _question(request, action, target, entry, is_implied=is_implied)):
+        require_action(request, "s3:ListBucket", Target(bucket, prefix=target.key))
+    elif not _is_allowed(
+        request, _access_query(request, action, target, entry, is_implied=is_implied)
+    ):
         raise S3Error("AccessDenied", DENIED)
 
 
-def _is_allowed(request: S3Request, question: Question) -> bool:
+def _is_allowed(request: S3Request, question: AccessQuery) -> bool:
     if request.on_question is not None:
         question = request.on_question(question)
     if not isinstance(question.context, RequestContext):
         return decide(question)
     operation = question.context.facts.operation
     # No thread waits for the document of a caller who is refused whatever it says.
-    if operation in DOCUMENT_OPERATIONS and not could_allow(question, is_of_content):
+    if operation in DOCUMENT_OPERATIONS and not could_allow(question, depends_on_content):
         return False
     if decide(question):
         return True
@@ -171,26 +179,26 @@ def _is_allowed(request: S3Request, question: Question) -> bool:
     return (
         operation in CONTINUING_OPERATIONS
         and question.action == "s3:PutObject"
-        and could_allow(question, is_of_content)
-        and policy_context.upload_of(request) is None
+        and could_allow(question, depends_on_content)
+        and policy_context.find_upload(request) is None
     )
 
 
-def _question(
+def _access_query(
     request: S3Request, action: str, target: Target, entry: Entry | None, *, is_implied: bool
-) -> Question:
-    bucket, config = target.bucket, bucket_settings.of(target.bucket)
-    rights = request.caller.rights or _plain_rights(request.caller)
+) -> AccessQuery:
+    bucket, config = target.bucket, bucket_settings.for_bucket(target.bucket)
+    rights = request.caller.rights or _default_rights(request.caller)
     context: Context = _NO_CONTEXT
     if rights.policies or rights.limits or config.policy is not None:
         operation = (request.outer or request).operation
-        facts = policy_context.facts_of(request, rights, operation, bucket)
+        facts = policy_context.request_facts(request, rights, operation, bucket)
         facts.action = action
         facts.version_id, facts.prefix, facts.etag = target.version_id, target.prefix, target.etag
         if entry is not None:
             facts.object_tags = entry.headers.tags
         context = RequestContext(facts)
-    return Question(
+    return AccessQuery(
         principal=rights.principal,
         action=action,
         resource=f"arn:aws:s3:::{bucket.name}" + (f"/{target.key}" if target.key else ""),
@@ -208,7 +216,7 @@ def _question(
     )
 
 
-def require_source(request: S3Request, target: Target, entry: Entry | None) -> None:
+def require_source_access(request: S3Request, target: Target, entry: Entry | None) -> None:
     """Refuse a copy from an object that the caller may not read."""
     expected = request.headers.get("x-amz-source-expected-bucket-owner")
     if expected is not None and expected != target.bucket.owner:
@@ -218,40 +226,40 @@ def require_source(request: S3Request, target: Target, entry: Entry | None) -> N
         actions.append("s3:GetObjectTagging")
     for action in actions:
         versioned = VERSION_ACTIONS[action] if target.version_id is not None else action
-        require(request, versioned, target)
+        require_action(request, versioned, target)
 
 
 def is_denied(
     request: S3Request, action: str, resource: str, parameters: Mapping[str, str]
 ) -> bool:
     """Return whether one of the caller's own policies denies an action of STS explicitly."""
-    rights = request.caller.rights or _plain_rights(request.caller)
-    facts = policy_context.facts_of(request, rights, "")
+    rights = request.caller.rights or _default_rights(request.caller)
+    facts = policy_context.request_facts(request, rights, "")
     facts.action, facts.query = action, parameters
-    policy_query = Ask(rights.principal, action, resource, RequestContext(facts))
+    policy_query = PolicyQuery(rights.principal, action, resource, RequestContext(facts))
     return any(
         policy.decide(policy_query) == "deny" for policy in chain(rights.policies, *rights.limits)
     )
 
 
-def context_of(request: S3Request) -> Context:
+def condition_context(request: S3Request) -> Context:
     """Return the condition keys of a request to a bucket."""
-    rights = request.caller.rights or _plain_rights(request.caller)
-    facts = policy_context.facts_of(request, rights, request.operation, request.bucket)
+    rights = request.caller.rights or _default_rights(request.caller)
+    facts = policy_context.request_facts(request, rights, request.operation, request.bucket)
     return RequestContext(facts)
 
 
-def _plain_rights(caller: Identity) -> Rights:
+def _default_rights(caller: Identity) -> Rights:
     return Rights(Principal(caller.owner, caller.user_id, caller.user_id))
 
 
 def _check_without_bucket(request: S3Request, operation: str) -> None:
-    rights = request.caller.rights or _plain_rights(request.caller)
+    rights = request.caller.rights or _default_rights(request.caller)
     [action] = actions_of(operation, has_version=False)
     context: Context = _NO_CONTEXT
     if rights.policies or rights.limits:
-        context = RequestContext(policy_context.facts_of(request, rights, operation))
-    question = Question(
+        context = RequestContext(policy_context.request_facts(request, rights, operation))
+    question = AccessQuery(
         principal=rights.principal,
         action=action,
         resource=f"arn:aws:s3:::{request.target.bucket or '*'}",
@@ -265,7 +273,7 @@ def _check_without_bucket(request: S3Request, operation: str) -> None:
 
 
 def _object_owner(request: S3Request, action: str, target: Target, entry: Entry | None) -> str:
-    if action in _OF_UPLOAD:
-        upload = policy_context.upload_of(request)
+    if action in _UPLOAD_ACTIONS:
+        upload = policy_context.find_upload(request)
         return "" if upload is None else upload.owner
     return "" if entry is None else entry.headers.owner or target.bucket.owner

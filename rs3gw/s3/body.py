@@ -22,7 +22,7 @@ _SIZE = re.compile(r"[0-9]{1,18}")
 _HEX_SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 
 
-def receive(
+def receive_body(
     request: S3Request, *, key: bytes | None = None, algorithm: str = ""
 ) -> blobs.StagedBody:
     """Receive the body of an object or part, and check it against the declared digests.
@@ -34,14 +34,14 @@ def receive(
     Raises:
         S3Error: Something does not match; nothing was stored.
     """
-    decoder = _decoder(request)
+    decoder = _chunk_decoder(request)
     md5_hex = _declared_md5(request.headers) if "content-md5" in request.headers else ""
     declared, algorithms = _declared_checksums(request.headers)
     if algorithm and algorithm not in algorithms:
         algorithms.append(algorithm)
-    staged = blobs.stage(decoder or _plain(request), algorithms=algorithms, key=key)
+    staged = blobs.stage(decoder or _read_plain_body(request), algorithms=algorithms, key=key)
     try:
-        _compare(request, staged, md5_hex, declared, decoder)
+        _verify_digests(request, staged, md5_hex, declared, decoder)
     except S3Error:
         staged.discard()
         raise
@@ -61,7 +61,7 @@ def receive_file(
     declared, algorithms = _declared_checksums(put.headers)
     staged = blobs.stage(pieces, algorithms=algorithms, key=key)
     try:
-        _compare(put, staged, md5_hex, declared, None)
+        _verify_digests(put, staged, md5_hex, declared, None)
     except S3Error:
         staged.discard()
         raise
@@ -75,22 +75,22 @@ def read_document(request: S3Request, *, bytes_max: int = DOCUMENT_BYTES_MAX) ->
     headers = request.headers
     if "content-length" not in headers and "transfer-encoding" not in headers:
         return b""
-    md5_hex, decoder = _declared_md5(headers), _decoder(request)
+    md5_hex, decoder = _declared_md5(headers), _chunk_decoder(request)
     declared, algorithms = _declared_checksums(headers)
     data = bytearray()
-    for chunk in decoder or _plain(request):
+    for chunk in decoder or _read_plain_body(request):
         data += chunk
         if len(data) > bytes_max:
             raise S3Error("EntityTooLarge", f"The document exceeds {bytes_max} bytes.")
     document = bytes(data)
     digests = checksums.Digests(algorithms)
     digests.update(document)
-    _compare(request, blobs.StagedBody(*digests.finish()), md5_hex, declared, decoder)
-    known_elements.check(request.operation, document)
+    _verify_digests(request, blobs.StagedBody(*digests.finish()), md5_hex, declared, decoder)
+    known_elements.check_document(request.operation, document)
     return document
 
 
-def _decoder(request: S3Request) -> chunked_bodies.ChunkedBody | None:
+def _chunk_decoder(request: S3Request) -> chunked_bodies.ChunkedBody | None:
     """Return the decoder of an aws-chunked body; None for a plain one. Check the declared size."""
     headers, kind = request.headers, request.declared_sha256
     if "content-length" not in headers and "transfer-encoding" not in headers:
@@ -114,19 +114,19 @@ def _decoder(request: S3Request) -> chunked_bodies.ChunkedBody | None:
     return chunked_bodies.ChunkedBody(read, decoded_bytes=int(size), signer=signer)
 
 
-def _plain(request: S3Request) -> Iterable[bytes]:
+def _read_plain_body(request: S3Request) -> Iterable[bytes]:
     """Return a plain body in pieces; a small one is one piece, and is read now."""
     text = request.headers.get("content-length", "")
     size_bytes = int(text) if _SIZE.fullmatch(text) else None
     if size_bytes is None or size_bytes > READ_BYTES:
-        return _pieces(request, size_bytes)
+        return _read_chunks(request, size_bytes)
     data: bytes = request.environ["wsgi.input"].read(size_bytes)
     if len(data) != size_bytes:
         raise S3Error("IncompleteBody", _TOO_SHORT)
     return (data,)
 
 
-def _pieces(request: S3Request, size_bytes: int | None) -> Iterator[bytes]:
+def _read_chunks(request: S3Request, size_bytes: int | None) -> Iterator[bytes]:
     received = 0
     while chunk := request.environ["wsgi.input"].read(READ_BYTES):
         received += len(chunk)
@@ -193,7 +193,7 @@ def _trailing_checksums(headers: Mapping[str, str], given: Mapping[str, str]) ->
     return {CHECKSUM_HEADERS[header]: given[header] for header in announced}
 
 
-def _compare(
+def _verify_digests(
     request: S3Request,
     received: blobs.StagedBody,
     md5_hex: str,
@@ -203,7 +203,7 @@ def _compare(
     if decoder is not None or "x-amz-trailer" in request.headers:
         trailers = {} if decoder is None else decoder.trailers
         if not trailers.keys() <= CHECKSUM_HEADERS.keys():
-            ignored_headers.count(known_headers.check_trailers(trailers))
+            ignored_headers.count_ignored(known_headers.check_trailers(trailers))
         declared = declared | _trailing_checksums(request.headers, trailers)
     if md5_hex and md5_hex != received.md5_hex:
         raise S3Error("BadDigest", "The Content-MD5 you specified did not match what we received.")

@@ -22,7 +22,7 @@ from rs3gw.s3.core.object_lock import LockConfiguration, parse_configuration
 from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.acl import Acl, canned_acl
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
-from rs3gw.s3.core.policies.decision import is_closed
+from rs3gw.s3.core.policies.decision import has_empty_acl
 from rs3gw.s3.core.policies.model import Policy, is_public
 from rs3gw.s3.core.policies.ownership import (
     Ownership,
@@ -85,25 +85,27 @@ def acl_of_object(entry: Entry, bucket: Bucket) -> Acl:
     return canned_acl("private", owner=owner, bucket_owner=bucket.owner)
 
 
-_kept: dict[int, tuple[int, BucketSettings]] = process_state.resettable({})
+_cache: dict[int, tuple[int, BucketSettings]] = process_state.resettable({})
 
 
-def of(bucket: Bucket) -> BucketSettings:
+def for_bucket(bucket: Bucket) -> BucketSettings:
     """Return the settings of a bucket whose row was just read."""
-    cached = _kept.get(bucket.pk)
+    cached = _cache.get(bucket.pk)
     if cached is not None and cached[0] == bucket.settings_revision:
         return cached[1]
-    config = _compile(bucket, bucket_writes.get_bucket_settings(bucket))
-    if len(_kept) >= CACHED_MAX:
-        _kept.clear()
-    _kept[bucket.pk] = (bucket.settings_revision, config)
+    config = _parse_settings(bucket, bucket_writes.get_bucket_settings(bucket))
+    if len(_cache) >= CACHED_MAX:
+        _cache.clear()
+    _cache[bucket.pk] = (bucket.settings_revision, config)
     return config
 
 
 def check_policy(bucket: Bucket, text: str | bytes) -> None:
     """Refuse an invalid policy, and a public one where the bucket blocks public policies."""
-    policy = review.check(text, bucket=bucket.name, stored=of(bucket).texts.get("policy", ""))
-    if of(bucket).public_access_block.block_public_policy and is_public(policy):
+    policy = review.validate_policy(
+        text, bucket=bucket.name, stored=for_bucket(bucket).texts.get("policy", "")
+    )
+    if for_bucket(bucket).public_access_block.block_public_policy and is_public(policy):
         raise S3Error("AccessDenied", "Public policies are blocked on this bucket.")
 
 
@@ -117,7 +119,7 @@ def check_versioning(bucket: Bucket, status: str) -> None:
             "This bucket keeps its history, so its versioning cannot be suspended. An operator "
             "must turn history off first.",
         )
-    if of(bucket).lock is not None:
+    if for_bucket(bucket).lock is not None:
         raise S3Error(
             "InvalidBucketState",
             "An Object Lock configuration is present on this bucket, so the versioning state "
@@ -134,7 +136,7 @@ def check_versioning(bucket: Bucket, status: str) -> None:
         )
 
 
-def _policy(text: str, bucket_name: str) -> Policy:
+def _parse_stored_policy(text: str, bucket_name: str) -> Policy:
     """Return a policy; one that cannot be read denies everything but changing it.
 
     Another version of rs3gw accepted it, and this node must not allow what it denies.
@@ -150,7 +152,7 @@ def _policy(text: str, bucket_name: str) -> Policy:
         return parse_bucket_policy(DENY_ALL, bucket=bucket_name)
 
 
-def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
+def _parse_backpressure(text: str, bucket_name: str) -> BackpressureLimits:
     """Return the limits of a bucket; the defaults if this release cannot read them."""
     try:
         return limits_from_json(json.loads(text), member_backlog.default_limits())
@@ -163,22 +165,22 @@ def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
         return member_backlog.default_limits()
 
 
-def _compile(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
+def _parse_settings(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
     lock, acl, policy = texts.get("object_lock"), texts.get("acl"), texts.get("policy")
     block, ownership = texts.get("public_access_block"), texts.get("ownership", "ObjectWriter")
     config = BucketSettings(
         texts=texts,
         lock=None if lock is None else parse_configuration(lock.encode()),
-        policy=None if policy is None else _policy(policy, bucket.name),
+        policy=None if policy is None else _parse_stored_policy(policy, bucket.name),
         acl=None if acl is None else acl_from_json(json.loads(acl)),
         ownership=parse_ownership(ownership),
         public_access_block=(
             PublicAccessBlock() if block is None else parse_public_access_block(block.encode())
         ),
         cors=cors_from_json(json.loads(texts.get("cors", "[]"))),
-        backpressure=_backpressure(texts.get("backpressure", "{}"), bucket.name),
+        backpressure=_parse_backpressure(texts.get("backpressure", "{}"), bucket.name),
     )
-    is_open = config.policy is None and not is_closed(config.acl, config.ownership)
+    is_open = config.policy is None and not has_empty_acl(config.acl, config.ownership)
     return replace(
         config,
         is_open=is_open,

@@ -13,8 +13,8 @@ from rs3gw.s3.buckets.setting_writes import put_json_setting
 from rs3gw.s3.core import cors_rules, log_names
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import history_reads
-from rs3gw.s3.request import Access, S3Request, wire_text
-from rs3gw.s3.response import Answer, add_headers, xml_answer
+from rs3gw.s3.request import AccessLogEntry, S3Request, decode_header_utf8
+from rs3gw.s3.response import S3Response, add_headers, xml_response
 from rs3gw.storage import selectors
 
 SETTING = "cors"
@@ -22,10 +22,10 @@ REQUEST_HEADERS_MAX = 100
 
 
 def get_cors(request: S3Request) -> HttpResponse:
-    rules = bucket_settings.of(request.bucket).cors
+    rules = bucket_settings.for_bucket(request.bucket).cors
     if not rules:
         raise S3Error("NoSuchCORSConfiguration", "The CORS configuration does not exist")
-    return xml_answer(cors_rules.cors_xml(rules))
+    return xml_response(cors_rules.cors_xml(rules))
 
 
 def put_cors(request: S3Request) -> HttpResponse:
@@ -38,14 +38,14 @@ def preflight(request: S3Request) -> HttpResponse:
     origin = request.headers.get("origin", "")
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
-    snapshot = history_reads.resolve(request.target.bucket)
+    snapshot = history_reads.resolve_snapshot(request.target.bucket)
     bucket = snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")
-    config = bucket_settings.of(bucket)
+    config = bucket_settings.for_bucket(bucket)
     if access_log_lines.SETTING in config.texts:
         key = request.target.key
-        request.accesses = [Access(bucket, log_names.PREFLIGHT, key, is_request=True)]
+        request.accesses = [AccessLogEntry(bucket, log_names.PREFLIGHT, key, is_request=True)]
     method = request.headers.get("access-control-request-method", "")
     if not method:
         raise S3Error("BadRequest", "Invalid Access-Control-Request-Method: it must be given.")
@@ -60,10 +60,10 @@ def preflight(request: S3Request) -> HttpResponse:
             "configuration matches its Origin, Access-Control-Request-Method and "
             "Access-Control-Request-Headers.",
         )
-    return Answer(headers=cors_headers)
+    return S3Response(headers=cors_headers)
 
 
-def add_headers_for(request: S3Request, response: HttpResponseBase) -> None:
+def add_cors_headers(request: S3Request, response: HttpResponseBase) -> None:
     """Add CORS headers to any response, errors too.
 
     Without an Origin header, or when no rule matches, the response is unchanged: the browser then
@@ -76,7 +76,9 @@ def add_headers_for(request: S3Request, response: HttpResponseBase) -> None:
         return
     method = headers.get("access-control-request-method") or request.method
     with contextlib.suppress(OperationalError):
-        add_headers(response, _cors_headers(request, bucket_settings.of(bucket).cors, method) or {})
+        add_headers(
+            response, _cors_headers(request, bucket_settings.for_bucket(bucket).cors, method) or {}
+        )
 
 
 def _requested_headers(request: S3Request) -> list[str]:
@@ -89,8 +91,8 @@ def _requested_headers(request: S3Request) -> list[str]:
 def _cors_headers(
     request: S3Request, rules: Sequence[cors_rules.CorsRule], method: str, names: Sequence[str] = ()
 ) -> dict[str, str] | None:
-    origin = wire_text(request.headers.get("origin", ""))
-    headers = cors_rules.match(rules, origin=origin, method=method, request_headers=names)
+    origin = decode_header_utf8(request.headers.get("origin", ""))
+    headers = cors_rules.match_request(rules, origin=origin, method=method, request_headers=names)
     # Django wants one character for each byte.
     return headers and {
         name: value.encode("utf-8", "surrogateescape").decode("latin-1")

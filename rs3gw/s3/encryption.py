@@ -25,7 +25,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.secure_transport import is_secure
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Described, xml_answer
+from rs3gw.s3.response import HeaderTarget, xml_response
 from rs3gw.storage.core.encrypted_bodies import KEY_BYTES
 from rs3gw.storage.models import Bucket
 
@@ -49,7 +49,7 @@ _ROOT = "ServerSideEncryptionConfiguration"
 
 
 @dataclass(frozen=True, slots=True)
-class Sealing:
+class EncryptionParams:
     """How a new object is encrypted.
 
     Attributes:
@@ -61,13 +61,17 @@ class Sealing:
     description: Mapping[str, str]
 
 
-PLAIN = Sealing(None, {})
+UNENCRYPTED = EncryptionParams(None, {})
 
 
-def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
+def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionParams:
     """Return how a new object is encrypted: as its request says, else as the bucket says."""
     if REQUEST_HEADERS.isdisjoint(headers):
-        return _with_server_key() if SETTING in bucket_settings.of(bucket).texts else PLAIN
+        return (
+            _with_server_key()
+            if SETTING in bucket_settings.for_bucket(bucket).texts
+            else UNENCRYPTED
+        )
     customer_key = _customer_key(headers, CUSTOMER)
     asked = headers.get(HEADER)
     if asked not in KMS and f"{HEADER}-aws-kms-key-id" in headers:
@@ -91,10 +95,10 @@ def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
     return _with_server_key()
 
 
-def _with_server_key() -> Sealing:
+def _with_server_key() -> EncryptionParams:
     data_key = secrets.token_bytes(KEY_BYTES)
     key_id, wrapped = keyring.wrap(data_key)
-    return Sealing(data_key, {"alg": AES256, "key_id": key_id, "key": wrapped})
+    return EncryptionParams(data_key, {"alg": AES256, "key_id": key_id, "key": wrapped})
 
 
 def check_transport(headers: Mapping[str, str], environ: Mapping[str, Any]) -> None:
@@ -122,18 +126,18 @@ def check_algorithm(name: str) -> None:
         raise S3Error("InvalidArgument", "The encryption method specified is not supported")
 
 
-def _with_customer_key(customer_key: bytes) -> Sealing:
+def _with_customer_key(customer_key: bytes) -> EncryptionParams:
     salt = secrets.token_bytes(SALT_BYTES)
     md5 = base64.b64encode(_md5(customer_key)).decode()
     description = {"alg": CUSTOMER_KIND, "key_md5": md5, "hkdf": base64.b64encode(salt).decode()}
-    return Sealing(_derive(customer_key, salt), description)
+    return EncryptionParams(_derive_data_key(customer_key, salt), description)
 
 
 def _md5(key: bytes) -> bytes:
     return hashlib.md5(key, usedforsecurity=False).digest()
 
 
-def _derive(customer_key: bytes, salt: bytes) -> bytes:
+def _derive_data_key(customer_key: bytes, salt: bytes) -> bytes:
     hkdf = HKDF(algorithm=SHA256(), length=KEY_BYTES, salt=salt, info=b"rs3gw/sse-c")
     return hkdf.derive(customer_key)
 
@@ -144,17 +148,17 @@ def _customer_key(headers: Mapping[str, str], prefix: str) -> bytes | None:
     if algorithm is None and key_text is None and md5_text is None:
         return None
     if algorithm is None:
-        raise _must_provide("a valid encryption algorithm")
+        raise _missing_parameter_error("a valid encryption algorithm")
     if algorithm != AES256:
         raise S3Error(
             "InvalidEncryptionAlgorithmError",
             "The Encryption request you specified is not valid. Supported value: AES256.",
         )
     if key_text is None:
-        raise _must_provide("an appropriate secret key")
+        raise _missing_parameter_error("an appropriate secret key")
     if md5_text is None:
-        raise _must_provide("the client calculated MD5 of the secret key")
-    key, md5 = _decoded(key_text), _decoded(md5_text)
+        raise _missing_parameter_error("the client calculated MD5 of the secret key")
+    key, md5 = _decode_base64(key_text), _decode_base64(md5_text)
     if len(key) != KEY_BYTES:
         raise S3Error("InvalidArgument", "The secret key was invalid for the specified algorithm.")
     if not hmac.compare_digest(md5, _md5(key)):
@@ -165,7 +169,7 @@ def _customer_key(headers: Mapping[str, str], prefix: str) -> bytes | None:
     return key
 
 
-def _must_provide(missing: str) -> S3Error:
+def _missing_parameter_error(missing: str) -> S3Error:
     return S3Error(
         "InvalidArgument",
         "Requests specifying Server Side Encryption with Customer provided keys must provide "
@@ -173,7 +177,7 @@ def _must_provide(missing: str) -> S3Error:
     )
 
 
-def _decoded(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except ValueError:
@@ -231,12 +235,12 @@ def _customer_data_key(
         return None
     if customer_key is None:
         raise S3Error("InvalidRequest", missing)
-    if not hmac.compare_digest(_md5(customer_key), _decoded(encryption["key_md5"])):
+    if not hmac.compare_digest(_md5(customer_key), _decode_base64(encryption["key_md5"])):
         raise S3Error(
             "InvalidRequest",
             "The provided encryption parameters did not match the ones used originally.",
         )
-    return _derive(customer_key, _decoded(encryption["hkdf"]))
+    return _derive_data_key(customer_key, _decode_base64(encryption["hkdf"]))
 
 
 def check_upload_key(
@@ -248,7 +252,7 @@ def check_upload_key(
         part_key(encryption, headers)
 
 
-def describe(response: Described, encryption: Mapping[str, str]) -> None:
+def add_encryption_headers(response: HeaderTarget, encryption: Mapping[str, str]) -> None:
     if encryption.get("alg") == AES256:
         response[HEADER] = AES256
     elif encryption:
@@ -256,7 +260,7 @@ def describe(response: Described, encryption: Mapping[str, str]) -> None:
         response[f"{CUSTOMER}key-MD5"] = encryption["key_md5"]
 
 
-def refuse_on_read(headers: Mapping[str, str]) -> None:
+def check_read_headers(headers: Mapping[str, str]) -> None:
     """Refuse a read with a header that only writes may have."""
     if HEADER in headers:
         raise S3Error("InvalidArgument", f"{HEADER} header is not supported for this operation.")
@@ -269,7 +273,7 @@ def get_encryption(request: S3Request) -> HttpResponse:
             "ServerSideEncryptionConfigurationNotFoundError",
             "The server side encryption configuration was not found",
         )
-    return xml_answer(setting_xml(text))
+    return xml_response(setting_xml(text))
 
 
 def setting_xml(text: str) -> bytes:
@@ -287,7 +291,7 @@ def put_encryption(request: S3Request) -> HttpResponse:
 def parse_setting(body: bytes) -> str:
     """Return a bucket's default encryption as it is stored."""
     root = xml.parse(body)
-    xml.expect(root, _ROOT)
+    xml.expect_root(root, _ROOT)
     rules = root.findall("Rule")
     if len(rules) != 1:
         raise S3Error("MalformedXML", "Specify exactly one Rule.")

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from django.conf import settings
 
-from rs3gw.s3.core.routes import bucket_of_host, name_of_host
+from rs3gw.s3.core.routes import bucket_of_host, hostname_of
 
 CHECK_KEY = "Check your secret access key and signing method."
 _PROXY_FIX = (
@@ -15,10 +15,10 @@ _PROXY_FIX = (
 def domain_for(host: str) -> str:
     """Return the domain of virtual-hosted buckets; "" when the host is a name of this node."""
     domain: str = settings.RS3GW_S3_DOMAIN
-    return "" if domain and name_of_host(host) in _admin_hosts() else domain
+    return "" if domain and hostname_of(host) in _admin_hosts() else domain
 
 
-def bucket_in(host: str) -> str:
+def bucket_from_host(host: str) -> str:
     """Return the bucket that a Host header names, so that the path is the key; "" for none."""
     return bucket_of_host(host, domain_for(host)) if settings.RS3GW_S3_DOMAIN else ""
 
@@ -27,10 +27,10 @@ def _admin_hosts() -> frozenset[str]:
     """Return the host names of the admin, which may be subdomains of the buckets' domain."""
     public = settings.RS3GW_PUBLIC_URL.partition("://")[2].partition("/")[0]
     hosts = (public, settings.RS3GW_BIND_ADDR, settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
-    return frozenset(map(name_of_host, (*hosts, *settings.ALLOWED_HOSTS)))
+    return frozenset(map(hostname_of, (*hosts, *settings.ALLOWED_HOSTS)))
 
 
-def advice_for(headers: Mapping[str, str], is_signed_for: Callable[[str], bool]) -> str:
+def signature_advice(headers: Mapping[str, str], is_signed_for: Callable[[str], bool]) -> str:
     """Return advice for the sender of a wrong signature.
 
     Args:

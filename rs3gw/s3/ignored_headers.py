@@ -33,7 +33,7 @@ class Labels:
 _labels = shared_state.in_supervisor(__name__, Labels())
 
 
-def count(names: Iterable[str]) -> None:
+def count_ignored(names: Iterable[str]) -> None:
     for name in names:
         # A request must not fail for the sake of a metric.
         with suppress(shared_state.SupervisorTimeout):

@@ -14,7 +14,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.request_facts import (
     DOCUMENT_OPERATIONS,
-    Document,
+    RequestDocument,
     RequestFacts,
     parse_document,
 )
@@ -24,7 +24,7 @@ from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 
 
-def facts_of(
+def request_facts(
     request: S3Request, rights: Rights, operation: str, bucket: Bucket | None = None
 ) -> RequestFacts:
     """Return the facts of a request; without a bucket, its resource is the caller's account."""
@@ -48,7 +48,7 @@ def facts_of(
     if bucket is not None:
         facts.bucket_tags = partial(_bucket_tags, bucket)
     if operation in DOCUMENT_OPERATIONS:
-        facts.document = partial(_document, request)
+        facts.document = partial(_request_document, request)
     return facts
 
 
@@ -61,18 +61,18 @@ def _tls_version(request: S3Request) -> str:
 
 
 def _bucket_tags(bucket: Bucket) -> Mapping[str, str]:
-    config = bucket_settings.of(bucket)
+    config = bucket_settings.for_bucket(bucket)
     return config.parsed("tagging", json.loads) if "tagging" in config.texts else {}
 
 
-def _document(request: S3Request) -> Document:
+def _request_document(request: S3Request) -> RequestDocument:
     if request.document is None:
         body = read_document(request)
         request.document = body, parse_document(request.operation, body)
     return request.document[1]
 
 
-def upload_of(request: S3Request) -> MultipartUpload | None:
+def find_upload(request: S3Request) -> MultipartUpload | None:
     """Return the upload that a request names; None if it has ended or never existed."""
     if request.upload is None:
         upload_id = request.query.get("uploadId", "")
@@ -86,7 +86,7 @@ def upload_of(request: S3Request) -> MultipartUpload | None:
 
 
 def _upload_headers(request: S3Request) -> Mapping[str, str]:
-    upload = upload_of(request)
+    upload = find_upload(request)
     if upload is None:
         return {}
     headers = uploads.conditions_in(upload.headers)

@@ -20,18 +20,18 @@ from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.quota_usage import QuotaUsage
 
-FRESH_SECONDS = 1.0
-KEPT_MAX = 10_000
+CACHE_SECONDS = 1.0
+CACHE_ENTRIES_MAX = 10_000
 
 
 @dataclass(slots=True)
-class _Held:
+class _CachedUsage:
     amount: Amount
     read_at: float
     is_exact: bool
 
 
-_held: dict[str, _Held] = process_state.resettable({})
+_usage_cache: dict[str, _CachedUsage] = process_state.resettable({})
 
 
 def check_request(request: S3Request, key: str = "") -> None:
@@ -45,7 +45,7 @@ def check_request(request: S3Request, key: str = "") -> None:
         S3Error: QuotaExceeded.
     """
     if _has_quota(request.bucket):
-        check(request.bucket, key or request.target.key, declared_bytes(request))
+        check_write(request.bucket, key or request.target.key, declared_bytes(request))
 
 
 def declared_bytes(request: S3Request) -> int:
@@ -57,7 +57,7 @@ def declared_bytes(request: S3Request) -> int:
     return int(size) if size.isdecimal() and len(size) < 19 else 0
 
 
-def check(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> None:
+def check_write(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> None:
     """Refuse new objects that do not fit.
 
     Raises:
@@ -68,12 +68,12 @@ def check(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> Non
 
 
 def check_new_upload(bucket: Bucket, key: str) -> None:
-    """Refuse an upload if not even an empty object would fit; see `check`."""
+    """Refuse an upload if not even an empty object would fit; see `check_write`."""
     _admit(bucket, key, Amount(1, 0))
 
 
 def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
-    """Refuse a part that does not fit; see `check`. It replaces the part with its number."""
+    """Refuse a part that does not fit; see `check_write`. It replaces the part with its number."""
     if _has_quota(bucket):
         growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
         for held, _ in _admit(bucket, upload.key, Amount(1, growth)):
@@ -82,44 +82,44 @@ def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes:
 
 
 def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -> None:
-    """Refuse an object that does not fit in place of its upload's parts; see `check`."""
+    """Refuse an object that does not fit in place of its upload's parts; see `check_write`."""
     if _has_quota(bucket):
         # The figures must include every part that is subtracted here.
-        forget_bucket(bucket)
-        check(bucket, upload.key, size_bytes - uploads.bytes_of_parts(upload=upload))
+        invalidate_usage(bucket)
+        check_write(bucket, upload.key, size_bytes - uploads.bytes_of_parts(upload=upload))
 
 
-def forget_bucket(bucket: Bucket) -> None:
+def invalidate_usage(bucket: Bucket) -> None:
     """Drop the cached usage of a bucket and its account, so the next write reads it again."""
     for kind, name, _, _ in _quotas_of(bucket):
-        _held.pop(_title(kind, name), None)
+        _usage_cache.pop(_quota_label(kind, name), None)
 
 
 def _has_quota(bucket: Bucket) -> bool:
-    owner = cached_users.user(bucket.owner)
+    owner = cached_users.find_user(bucket.owner)
     return bool(bucket.quota or (owner and owner.quota))
 
 
-def _title(kind: str, name: str) -> str:
+def _quota_label(kind: str, name: str) -> str:
     return f"The {kind} {name}"
 
 
-def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_Held, Amount]]:
+def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_CachedUsage, Amount]]:
     """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
     for kind, name, quota, buckets in _quotas_of(bucket):
-        added, label = amount, _title(kind, name)
-        held = _ask(label, buckets, is_exact=False)
+        added, label = amount, _quota_label(kind, name)
+        held = _cached_usage(label, buckets, is_exact=False)
         if quota.problem(held.amount, added):
-            held = _ask(label, buckets, is_exact=True)
-            added -= _replaced(bucket, key)
+            held = _cached_usage(label, buckets, is_exact=True)
+            added -= _replaced_amount(bucket, key)
             if problem := quota.problem(held.amount, added):
-                raise S3Error("QuotaExceeded", f"{label} {problem}. {_advice(buckets())}")
+                raise S3Error("QuotaExceeded", f"{label} {problem}. {_quota_advice(buckets())}")
         accepted.append((held, added))
     return accepted
 
 
-def _advice(buckets: Sequence[int]) -> str:
+def _quota_advice(buckets: Sequence[int]) -> str:
     if size_bytes := uploads.bytes_of_parts(upload__bucket__in=buckets):
         return (
             f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "
@@ -141,28 +141,30 @@ def _quotas_of(
 ) -> Iterator[tuple[Literal["bucket", "account"], str, Quota, Callable[[], Sequence[int]]]]:
     if bucket.quota:
         yield "bucket", bucket.name, parse_quota(bucket.quota), lambda: [bucket.pk]
-    if (owner := cached_users.user(bucket.owner)) and owner.quota:
+    if (owner := cached_users.find_user(bucket.owner)) and owner.quota:
         name, quota = bucket.owner, parse_quota(owner.quota)
         yield "account", name, quota, lambda: [one.pk for one in selectors.list_buckets(name)]
 
 
-def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> _Held:
-    """Return the usage, cached for at most `FRESH_SECONDS`."""
-    known, now = _held.get(name), clock.monotonic()
-    if known is None or now - known.read_at > FRESH_SECONDS or is_exact > known.is_exact:
-        if len(_held) >= KEPT_MAX:
-            _held.clear()
-        known = _Held(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)
-        _held[name] = known
+def _cached_usage(
+    name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool
+) -> _CachedUsage:
+    """Return the usage, cached for at most `CACHE_SECONDS`."""
+    known, now = _usage_cache.get(name), clock.monotonic()
+    if known is None or now - known.read_at > CACHE_SECONDS or is_exact > known.is_exact:
+        if len(_usage_cache) >= CACHE_ENTRIES_MAX:
+            _usage_cache.clear()
+        known = _CachedUsage(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)
+        _usage_cache[name] = known
     return known
 
 
-def _replaced(bucket: Bucket, key: str) -> Amount:
+def _replaced_amount(bucket: Bucket, key: str) -> Amount:
     """Return the object that a write replaces; in a bucket with versions its bytes stay."""
     former = selectors.find_entry(bucket, key)
     return Amount() if former is None else Amount(1, 0 if bucket.versioning else former.size_bytes)
 
 
-def of_accounts() -> dict[str, str]:
+def account_quotas() -> dict[str, str]:
     """Return the accounts that have a quota, with its text."""
     return dict(S3User.objects.exclude(quota="").values_list("user_id", "quota"))

@@ -20,8 +20,8 @@ from rs3gw.s3 import bucket_settings, hosts
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.decision import Question, Rights
-from rs3gw.s3.core.policies.request_facts import Document
+from rs3gw.s3.core.policies.decision import AccessQuery, Rights
+from rs3gw.s3.core.policies.request_facts import RequestDocument
 from rs3gw.s3.response import http_date
 from rs3gw.storage import selectors
 from rs3gw.storage.core import checksums
@@ -31,7 +31,7 @@ from rs3gw.storage.models import Bucket, MultipartUpload
 
 # Where our server puts headers with an underscore, which WSGI would confuse with those with a
 # hyphen. Names of metadata may contain one.
-UNDERSCORED = "rs3gw.underscored_headers"
+UNDERSCORED_HEADERS = "rs3gw.underscored_headers"
 # Where our server puts all other headers, by lower-case name.
 PLAIN_HEADERS = "rs3gw.headers"
 META_PREFIX = "x-amz-meta-"
@@ -67,7 +67,7 @@ class Identity(NamedTuple):
     user_id: str
     owner: str
     signing_key: bytes
-    claim: signature_v4.Claim
+    claim: signature_v4.SignatureParams
     rights: Rights | None = None
 
     @property
@@ -80,11 +80,13 @@ ANONYMOUS = Identity(
     "",
     "",
     b"",
-    signature_v4.Claim(access_key_id="", scope="", signed_headers=(), signature="", amz_date=""),
+    signature_v4.SignatureParams(
+        access_key_id="", scope="", signed_headers=(), signature="", amz_date=""
+    ),
 )
 
 
-class Access(NamedTuple):
+class AccessLogEntry(NamedTuple):
     """One line of a bucket's access log.
 
     Attributes:
@@ -139,14 +141,14 @@ class S3Request:
     as_of: datetime | None = None
     served_from: str = ""
     source_headers: dict[str, str] = field(default_factory=dict)
-    accesses: Sequence[Access] = ()
+    accesses: Sequence[AccessLogEntry] = ()
     form_key: str = ""
     stored_bytes: int | None = None
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
     outer: "S3Request | None" = field(default=None, init=False)
-    document: tuple[bytes, Document] | None = field(default=None, init=False)
+    document: tuple[bytes, RequestDocument] | None = field(default=None, init=False)
     upload: MultipartUpload | None = field(default=None, init=False)
-    on_question: Callable[[Question], Question] | None = field(default=None, init=False)
+    on_question: Callable[[AccessQuery], AccessQuery] | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         self.declared_sha256 = self.headers.get("x-amz-content-sha256", "")
@@ -182,7 +184,7 @@ class S3Request:
         for name in ("content-type", "content-length"):
             if headers.get(name) == "":
                 del headers[name]
-        for name, value in environ.get(UNDERSCORED, {}).items():
+        for name, value in environ.get(UNDERSCORED_HEADERS, {}).items():
             if name.startswith(META_PREFIX):
                 headers[name] = value
         return cls(request.method or "GET", path or "/", query, headers, environ, request_id)
@@ -198,12 +200,12 @@ class S3Request:
     def target(self) -> routes.Target:
         host = self.headers.get("host", "")
         domain = hosts.domain_for(host) if settings.RS3GW_S3_DOMAIN else ""
-        return routes.target_of(self.raw_path, host, domain)
+        return routes.parse_target(self.raw_path, host, domain)
 
     @cached_property
     def operation(self) -> str:
         headers, query = self.headers, self.query
-        return routes.operation_of(
+        return routes.resolve_operation(
             self.method,
             self.target,
             query,
@@ -225,7 +227,7 @@ class S3Request:
 
     @cached_property
     def settings(self) -> BucketSettings:
-        return bucket_settings.of(self.bucket)
+        return bucket_settings.for_bucket(self.bucket)
 
     @cached_property
     def version_id(self) -> str | None:
@@ -299,7 +301,11 @@ class S3Request:
     def url_of(self, key: str) -> str:
         """Return the URL of an object of this bucket, as the client can reach it."""
         client, bucket = self.client, self.target.bucket
-        path = quote(key) if hosts.bucket_in(client.host) == bucket else f"{bucket}/{quote(key)}"
+        path = (
+            quote(key)
+            if hosts.bucket_from_host(client.host) == bucket
+            else f"{bucket}/{quote(key)}"
+        )
         own = f"{self.environ.get('SERVER_NAME', '')}:{self.environ.get('SERVER_PORT', '')}"
         return f"{client.scheme}://{client.host or own}/{path}"
 
@@ -324,7 +330,7 @@ class S3Request:
             del found[header]
         return found
 
-    def take_headers_of_url(self) -> None:
+    def merge_query_headers(self) -> None:
         """Treat those headers like others; only after the signature was checked."""
         if self.headers_of_url:
             self.headers = {**self.headers_of_url, **self.headers}
@@ -333,10 +339,10 @@ class S3Request:
 @cached
 def _bucket_with_settings(name: str) -> tuple[Bucket, BucketSettings] | None:
     bucket = selectors.find_bucket(name)
-    return None if bucket is None else (bucket, bucket_settings.of(bucket))
+    return None if bucket is None else (bucket, bucket_settings.for_bucket(bucket))
 
 
-def wire_text(value: str) -> str:
+def decode_header_utf8(value: str) -> str:
     """Decode a header value, one character a byte, as UTF-8."""
     if value.isascii():
         return value

@@ -34,7 +34,7 @@ class Headers(ResponseHeaders):
         return isinstance(name, str) and name.lower() in self._store
 
 
-class Answer(HttpResponse):
+class S3Response(HttpResponse):
     """A response of the S3 endpoint, without a default Content-Type."""
 
     headers: Headers
@@ -58,7 +58,7 @@ class Answer(HttpResponse):
 
 
 # Headers are added to a response, or collected before there is one.
-Described = HttpResponseBase | dict[str, str]
+HeaderTarget = HttpResponseBase | dict[str, str]
 
 
 def add_headers(response: HttpResponseBase, found: Mapping[str, str]) -> None:
@@ -71,11 +71,11 @@ def add_headers(response: HttpResponseBase, found: Mapping[str, str]) -> None:
             response[name] = value
 
 
-def xml_answer(body: bytes) -> HttpResponse:
-    return Answer(body, headers={"Content-Type": "application/xml"})
+def xml_response(body: bytes) -> HttpResponse:
+    return S3Response(body, headers={"Content-Type": "application/xml"})
 
 
-def iso(date: datetime) -> str:
+def iso_date(date: datetime) -> str:
     """Format a date for XML in whole seconds, because clients compare it with Last-Modified."""
     return f"{date.astimezone(UTC).replace(tzinfo=None).isoformat(timespec='seconds')}.000Z"
 
@@ -90,9 +90,9 @@ def _http_date(seconds: int) -> str:
 
 
 def owner_xml(owner: str, element: str = "Owner") -> str:
-    return f"<{element}>{_person(owner)}</{element}>"
+    return f"<{element}>{_id_and_name_xml(owner)}</{element}>"
 
 
-def _person(canonical_id: str) -> str:
+def _id_and_name_xml(canonical_id: str) -> str:
     name = cached_users.display_name(canonical_id)
     return f"{xml.tag('ID', canonical_id)}{xml.tag('DisplayName', name)}"

@@ -28,7 +28,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 from rs3gw.usage import spool
@@ -40,13 +40,15 @@ _requests = cache(request_counters.REQUESTS.labels)
 _seconds = cache(request_counters.SECONDS.labels)
 
 
-def count(request: S3Request, operation: str, response: HttpResponseBase, seconds: float) -> None:
+def record_request(
+    request: S3Request, operation: str, response: HttpResponseBase, seconds: float
+) -> None:
     """Count a completed request in the metrics, and as usage if it got as far as its bucket."""
     _requests(operation, response.status_code).inc()
     _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
     if request.accesses:
-        spool.log(access_log_lines.lines_of(request, request.accesses, response, seconds))
+        spool.log(access_log_lines.format_lines(request, request.accesses, response, seconds))
     if bucket is None:
         return
     bytes_in = bytes_out = 0
@@ -62,15 +64,15 @@ def count(request: S3Request, operation: str, response: HttpResponseBase, second
     except DatabaseError:
         is_logged = False
     if is_logged:
-        access = access_log_lines.own_access(request, operation, response, bytes_in)
-        spool.log(access_log_lines.lines_of(request, [access], response, seconds))
+        access = access_log_lines.request_access(request, operation, response, bytes_in)
+        spool.log(access_log_lines.format_lines(request, [access], response, seconds))
     caller = request.caller
     spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)
 
 
-def target_of(bucket: Bucket) -> dict[str, str]:
+def logging_target(bucket: Bucket) -> dict[str, str]:
     """Return `bucket` and `prefix` of the place for a bucket's logs; nothing if it has none."""
-    return dict(json.loads(bucket_settings.of(bucket).texts.get(SETTING, "{}")))
+    return dict(json.loads(bucket_settings.for_bucket(bucket).texts.get(SETTING, "{}")))
 
 
 def logging_xml(target: dict[str, str]) -> bytes:
@@ -80,13 +82,13 @@ def logging_xml(target: dict[str, str]) -> bytes:
 
 
 def get_logging(request: S3Request) -> HttpResponse:
-    return xml_answer(logging_xml(target_of(request.bucket)))
+    return xml_response(logging_xml(logging_target(request.bucket)))
 
 
 def parse_logging(body: bytes) -> dict[str, str]:
     """Return the target of a BucketLoggingStatus as it is stored; nothing if logs are off."""
     root = xml.parse(body)
-    xml.expect(root, "BucketLoggingStatus")
+    xml.expect_root(root, "BucketLoggingStatus")
     enabled = xml.children(root, "LoggingEnabled").get("LoggingEnabled")
     if enabled is None:
         return {}
@@ -103,14 +105,16 @@ def put_logging(request: S3Request) -> HttpResponse:
     if not wanted:
         author = request.caller.access_key_id
         bucket_writes.delete_bucket_setting(bucket=request.bucket, name=SETTING, author=author)
-        return Answer()
+        return S3Response()
     target, prefix = selectors.find_bucket(wanted["bucket"]), wanted["prefix"]
     if target is None or target.owner != request.bucket.owner:
         message = "The bucket for the logs must exist and belong to the same account."
         raise S3Error("InvalidTargetBucketForLogging", message)
     if len(prefix.encode()) > PREFIX_BYTES_MAX:
         raise S3Error("InvalidArgument", f"TargetPrefix has at most {PREFIX_BYTES_MAX} bytes.")
-    authorization.require(request, "s3:PutObject", authorization.Target(target, _log_key(prefix)))
+    authorization.require_action(
+        request, "s3:PutObject", authorization.Target(target, _log_key(prefix))
+    )
     return put_json_setting(request, SETTING, wanted)
 
 
@@ -130,15 +134,15 @@ def deliver_logs() -> None:
                 for name, line in items:
                     lines[name].append(line)
                 for name, found in lines.items():
-                    if not _deliver(name, found):
+                    if not _deliver_bucket_log(name, found):
                         later += [(name, line) for line in found]
                 spool.put(spool.ACCESS_LOGS, later)
 
 
-def _deliver(name: str, lines: list[str]) -> bool:
+def _deliver_bucket_log(name: str, lines: list[str]) -> bool:
     """Store one bucket's lines; return False if they must be retried."""
     source = selectors.find_bucket(name)
-    if source is None or not (place := target_of(source)):
+    if source is None or not (place := logging_target(source)):
         return True
     key = _log_key(place["prefix"])
     try:
@@ -147,7 +151,7 @@ def _deliver(name: str, lines: list[str]) -> bool:
         body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
         if not body or source.owner != target.owner:
             raise S3Error("AccessDenied", f"{target.name} belongs to another account.")
-        quota_checks.check(target, key, len(body))
+        quota_checks.check_write(target, key, len(body))
         admin_actions.store_object(
             bucket=target, key=key, chunks=[body], content_type="text/plain", is_new=False
         )

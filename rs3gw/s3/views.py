@@ -31,7 +31,7 @@ from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, add_headers
+from rs3gw.s3.response import S3Response, add_headers
 from rs3gw.s3.sts import endpoint_actions
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
@@ -39,15 +39,15 @@ from rs3gw.storage.errors import EntryDamaged
 logger = logging.getLogger(__name__)
 UNKNOWN = "Unknown"
 PREFLIGHT = "Preflight"
-_NO_TEXT = re.compile("[\0\ud800-\udfff]")
+_UNSTORABLE_CHARS = re.compile("[\0\ud800-\udfff]")
 SESSION_HEADER = "x-rs3gw-after"
 _WITHOUT_BODY = frozenset({"GET", "HEAD", "DELETE"})
 LAG_HEADER = "x-rs3gw-replication-lag"
 # Writes that add to the backlog. Parts do not: they are replicated when their upload is completed.
-DELAYED = frozenset(
+THROTTLED_OPERATIONS = frozenset(
     {"CompleteMultipartUpload", "CopyObject", "CreateMultipartUpload", "PostObject", "PutObject"}
 )
-WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCopy"}
+WRITES = THROTTLED_OPERATIONS | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCopy"}
 
 
 def endpoint(request: HttpRequest) -> HttpResponseBase:
@@ -63,20 +63,20 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             and not s3_request.target.bucket
             and endpoint_actions.is_sts(s3_request)
         ):
-            operation, response = endpoint_actions.answer(s3_request)
+            operation, response = endpoint_actions.handle_request(s3_request)
         elif s3_request.method == "OPTIONS":
             operation = PREFLIGHT
             response = cors.preflight(s3_request)
         else:
             operation = s3_request.operation
             try:
-                response = _run(s3_request, operation)
+                response = _run_operation(s3_request, operation)
             except EntryDamaged as damage:
                 response = _repair_and_retry(s3_request, operation, damage)
     except Exception as error:  # noqa: BLE001  (logged there if it is unexpected)
-        response = _answer_exception(s3_request, error)
+        response = _exception_response(s3_request, error)
     if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
-        cors.add_headers_for(s3_request, response)
+        cors.add_cors_headers(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
     if ids.written:
         headers[SESSION_HEADER] = ",".join(starmap("{}:{}".format, sorted(ids.written.items())))
@@ -84,7 +84,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
         headers[LAG_HEADER] = s3_request.lag_seconds
     headers |= s3_request.source_headers if response.status_code != 403 else {}
     add_headers(response, headers)
-    traffic.count(s3_request, operation, response, clock.monotonic() - started)
+    traffic.record_request(s3_request, operation, response, clock.monotonic() - started)
     _log_when_sent(s3_request, operation, response, started)
     return response
 
@@ -93,7 +93,7 @@ def slow_down(request: HttpRequest) -> HttpResponse:
     """Refuse a request unread, because the node is overloaded."""
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     s3_request = S3Request.of(request, ids.request_id)
-    response = _failure(s3_request, S3Error("SlowDown", "Please reduce your request rate."))
+    response = _error_response(s3_request, S3Error("SlowDown", "Please reduce your request rate."))
     response["x-amz-request-id"] = s3_request.request_id
     response["x-amz-id-2"] = identity.load().node_id
     _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic())
@@ -110,10 +110,10 @@ def _repair_and_retry(request: S3Request, operation: str, damage: EntryDamaged) 
         raise damage
     if request.method not in _WITHOUT_BODY:
         raise S3Error("ServiceUnavailable", "A damaged index entry has just been repaired. Retry.")
-    return _run(request, operation)
+    return _run_operation(request, operation)
 
 
-def _run(request: S3Request, operation: str) -> HttpResponseBase:
+def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:
     is_read, key = request.method in routes.READS, request.target.key
     # Before anything else: access keys and policies too may have changed while this node was down.
     if is_read and not catch_up.wait_until_current() and not key:
@@ -127,39 +127,41 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         raise
     if request.raw_query:
         _check_query(request)
-        request.take_headers_of_url()
+        request.merge_query_headers()
     if not encryption.CUSTOMER_KEYS.isdisjoint(request.headers):
         encryption.check_transport(request.headers, request.environ)
     is_plain = known_headers.ACCEPTED.issuperset(request.headers)
-    ignored = () if is_plain else known_headers.check(operation, request.headers, is_read=is_read)
+    ignored = (
+        () if is_plain else known_headers.check_headers(operation, request.headers, is_read=is_read)
+    )
     # Cheap test first: a character takes at most four bytes.
     if len(key) * 4 > name_checks.KEY_BYTES_MAX or "\0" in key:
         name_checks.check_key(key)
     if SESSION_HEADER in request.headers:
-        _catch_up(request)
+        _wait_for_seen_changes(request)
     authorize = (
-        history_reads.authorize if PAST_MARK in request.target.bucket else authorization.check
+        history_reads.authorize if PAST_MARK in request.target.bucket else authorization.authorize
     )
     authorize(request, operation)
     # Only now, so anonymous clients cannot use up the labels. A form is authorized later.
     if ignored and operation != "PostObject":
-        ignored_headers.count(ignored)
+        ignored_headers.count_ignored(ignored)
     if operation in WRITES:
         apply_backpressure(request, operation)
     run = OPERATIONS[operation]
-    notifies = operation in notifications.CAUSES and request.bucket.notification
-    return notifications.run(request, run) if notifies else run(request)
+    notifies = operation in notifications.NOTIFYING_OPERATIONS and request.bucket.notification
+    return notifications.run_with_notifications(request, run) if notifies else run(request)
 
 
 def _check_query(request: S3Request) -> None:
     """Refuse parameters that no database can store."""
     for name, value in request.query.items():
-        if _NO_TEXT.search(value):
+        if _UNSTORABLE_CHARS.search(value):
             message = f"The parameter {name[:40]!a} is not UTF-8, or contains a NUL character."
             raise S3Error("InvalidArgument", message)
 
 
-def _catch_up(request: S3Request) -> None:
+def _wait_for_seen_changes(request: S3Request) -> None:
     """Wait until this node has the changes that the client has seen.
 
     If they do not arrive in time, a request for one key asks the other nodes for it.
@@ -179,27 +181,27 @@ def _catch_up(request: S3Request) -> None:
     request.is_behind = True
 
 
-def _answer_exception(request: S3Request, error: Exception) -> HttpResponse:
+def _exception_response(request: S3Request, error: Exception) -> HttpResponse:
     if isinstance(error, Rs3gwError):
-        return _failure(request, error)
+        return _error_response(request, error)
     if isinstance(error, OperationalError):
         logger.error("the database does not answer", exc_info=error)
-        return _failure(request, S3Error("ServiceUnavailable", "Retry in a moment."))
+        return _error_response(request, S3Error("ServiceUnavailable", "Retry in a moment."))
     if isinstance(error, ConnectionError | TimeoutError):
-        response = _failure(request, S3Error("RequestTimeout", "The body did not arrive."))
+        response = _error_response(request, S3Error("RequestTimeout", "The body did not arrive."))
         response["Connection"] = "close"
         return response
     logger.error("a request failed", exc_info=error)
     message = "We encountered an internal error. Please try again."
-    return _failure(request, S3Error("InternalError", message))
+    return _error_response(request, S3Error("InternalError", message))
 
 
-def _failure(request: S3Request, error: Rs3gwError) -> HttpResponse:
+def _error_response(request: S3Request, error: Rs3gwError) -> HttpResponse:
     if request.raw_path.startswith(("/minio/admin/v3/", "/minio/admin/v4/")):
         error = S3Error("NotImplemented", "rs3gw has no MinIO admin API. Use /admin/ or `rs3gw`.")
     status = status_of(error)
     request.error_code = error.code
-    response = Answer(status=status)
+    response = S3Response(status=status)
     response["Content-Type"] = "application/xml"
     if isinstance(error, WriteIndeterminate):
         response["x-rs3gw-write-outcome"] = error.outcome()
@@ -230,13 +232,13 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
     pressure = decide_backpressure(waiting, request.settings.backpressure)
     if pressure.exceeds_soft_limit:
         request.lag_seconds = f"{waiting.age_seconds:.1f}"
-    if operation not in DELAYED:
+    if operation not in THROTTLED_OPERATIONS:
         return
     if pressure.is_refused:
-        request_counters.PRESSED.labels("refused").inc()
+        request_counters.BACKPRESSURE_WRITES.labels("refused").inc()
         raise BacklogTooLong
     if pressure.delay_seconds:
-        request_counters.PRESSED.labels("delayed").inc()
+        request_counters.BACKPRESSURE_WRITES.labels("delayed").inc()
         clock.sleep(pressure.delay_seconds)
 
 

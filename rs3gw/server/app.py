@@ -24,7 +24,7 @@ from rs3gw.common import clock
 from rs3gw.common.database import own_connection, release_connections
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
-from rs3gw.s3.hosts import bucket_in
+from rs3gw.s3.hosts import bucket_from_host
 from rs3gw.server.http_limits import Request, WsgiApp
 from rs3gw.server.request_admission import Admission, AdmissionConfig
 from rs3gw.storage.errors import NotSynced
@@ -147,7 +147,7 @@ def s3_port_app() -> WsgiApp:
         if (
             _is_control(environ["PATH_INFO"])
             and not _is_signed(environ)
-            and not bucket_in(environ.get("HTTP_HOST", ""))
+            and not bucket_from_host(environ.get("HTTP_HOST", ""))
         ):
             set_urlconf(None)
             chunks: Iterable[bytes] = control(environ, start_response)
@@ -166,7 +166,7 @@ def is_s3_request(request: Request) -> bool:
     if not _is_control(unquote(path, "latin-1") if "%" in path else path):
         return True
     is_signed = request.headers.get("authorization", "").startswith("AWS4-HMAC-SHA256")
-    return is_signed or bool(bucket_in(request.headers.get("host", "")))
+    return is_signed or bool(bucket_from_host(request.headers.get("host", "")))
 
 
 def s3_admission(*, running_max: int, waiting_max: int) -> Admission:

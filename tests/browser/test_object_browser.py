@@ -179,7 +179,7 @@ def lived_in(photos):
         "lifecycle": f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>",
         "policy": bucket_policy_text("Anybody may download", "photos"),
     }.items():
-        handlers.of(name).write(photos, document, author="olga")
+        handlers.get_handler(name).write(photos, document, author="olga")
     emptying.start(bucket=photos, prefix="2026/may/")
     UsageDay.objects.bulk_create(
         UsageDay(

@@ -38,7 +38,7 @@ from tests.fuzz.mutation import IS_LONG, RUNS, bounded, mutate
 
 # Parsers are quick: each gets so many inputs for one request to a whole node.
 PARSED_PER_RUN = 10
-DIRECTORY = acl_documents.Directory(known={"root"}.__contains__, resolve={}.get)
+DIRECTORY = acl_documents.AccountDirectory(known={"root"}.__contains__, resolve={}.get)
 POST_POLICY = (
     b'{"expiration":"2036-01-01T00:00:00Z","conditions":[{"bucket":"b"},'
     b'["starts-with","$key","a"],["content-length-range",1,9]]}'
@@ -77,12 +77,12 @@ def read_form(data):
 def read_query(data):
     pairs = signature_v4.parse_query(data.decode("latin-1"))
     signature_v4.canonical_query(pairs)
-    signature_v4.check_time(signature_v4.claim_from_query(pairs), NOW)
+    signature_v4.check_time(signature_v4.parse_query_signature(pairs), NOW)
 
 
 def read_query_v2(data):
     pairs = signature_v4.parse_query(data.decode("latin-1"))
-    claim = signature_v2.claim_from_query(dict(pairs))
+    claim = signature_v2.parse_query_signature(dict(pairs))
     signature_v2.check_time(claim, NOW)
     for text in signature_v2.strings_to_sign(
         method="GET", path="/b/k", pairs=pairs, headers={}, expires=claim.expires
@@ -92,7 +92,7 @@ def read_query_v2(data):
 
 def read_authorization(data):
     headers = {"authorization": data.decode("latin-1"), "x-amz-date": "20260101T000000Z"}
-    claim = signature_v4.claim_from_headers(headers)
+    claim = signature_v4.parse_header_signature(headers)
     signature_v4.check_scope(claim.scope, regions=["us-east-1"])
     signature_v4.check_time(claim, NOW)
 

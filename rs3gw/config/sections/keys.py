@@ -62,9 +62,9 @@ def _save(change: Change, author: str) -> None:
     else:
         key = AccessKey.objects.get(access_key_id=change.name)
         if "policy" in values:
-            access_keys.limit_access_key(key, policy, author=author)
+            access_keys.set_access_key_policy(key, policy, author=author)
     if "ends_at" in values:
-        access_keys.end_access_key(key, _moment(values["ends_at"]), author=author)
+        access_keys.set_access_key_expiry(key, _moment(values["ends_at"]), author=author)
     if values.get("is_enabled"):
         access_keys.enable_access_key(key, author=author)
     elif "is_enabled" in values:

@@ -67,7 +67,7 @@ def convert(document: Any, notes: list[str], *, bucket: str = "", root: str = ""
     # MinIO exports sets in changing order; a second import must find the same text.
     text = json.dumps({"Version": "2012-10-17", "Statement": _sorted(statements)})
     if statements:
-        review.check(text, bucket=bucket)
+        review.validate_policy(text, bucket=bucket)
     return text if statements else ""
 
 
@@ -142,7 +142,7 @@ def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[S
     named, excepted = _listed(old.get("Action")), _listed(old.get("NotAction"))
     actions = map_actions(named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "")
     of_sts = [name for name in named if is_deny and name.startswith("sts:")]
-    of_sts = list(filter(action_names.matching, of_sts))
+    of_sts = list(filter(action_names.matching_actions, of_sts))
     if not actions and not of_sts:
         return
     # Here only reads know the tags of their object.

@@ -85,20 +85,22 @@ def rotate_access_key(
         name=key.name, owner=key.owner, policy=key.policy, stored_policy=key.policy, author=author
     )
     ends_at = now + timedelta(seconds=overlap_seconds)
-    end_access_key(key, min(key.ends_at or ends_at, ends_at), author=author)
+    set_access_key_expiry(key, min(key.ends_at or ends_at, ends_at), author=author)
     return new_key
 
 
-def end_access_key(key: AccessKey, ends_at: datetime | None, *, author: str = "") -> None:
+def set_access_key_expiry(key: AccessKey, ends_at: datetime | None, *, author: str = "") -> None:
     """Set when every node stops accepting a key; None for never."""
     ends_at_ms = 0 if ends_at is None else clock.to_ms(ends_at)
-    _put(key, {**_current(key), "ends_at_ms": ends_at_ms}, author)
+    _write_register(key, {**_read_register(key), "ends_at_ms": ends_at_ms}, author)
 
 
-def limit_access_key(key: AccessKey, policy: str, *, author: str = "") -> None:
+def set_access_key_policy(key: AccessKey, policy: str, *, author: str = "") -> None:
     """Limit a key to a part of what its user may do; "" removes the limit."""
-    value = {"account": key.owner, **_current(key)}
-    _put(key, {**value, "policy": "", **_owner_fields(key.owner, policy, key.policy)}, author)
+    value = {"account": key.owner, **_read_register(key)}
+    _write_register(
+        key, {**value, "policy": "", **_owner_fields(key.owner, policy, key.policy)}, author
+    )
 
 
 def _owner_fields(owner: str, policy: str, stored: str) -> dict[str, str]:
@@ -121,24 +123,24 @@ def secret_of(key: AccessKey) -> str:
 
 def disable_access_key(key: AccessKey, *, author: str = "") -> None:
     """Revoke a key on every node; a concurrent change does not undo it."""
-    _put(key, users.disabled(_current(key)), author)
+    _write_register(key, users.as_revoked(_read_register(key)), author)
 
 
 def enable_access_key(key: AccessKey, *, author: str = "") -> None:
     """Accept a revoked key again, on every node that has applied the revocation."""
-    _put(key, {**_current(key), "is_enabled": True}, author)
+    _write_register(key, {**_read_register(key), "is_enabled": True}, author)
 
 
 def delete_access_key(key: AccessKey, *, author: str = "") -> None:
     register_writes.delete_register(scope=users.KEY_SCOPE, name=key.access_key_id, author=author)
 
 
-def _put(key: AccessKey, value: dict[str, object], author: str) -> None:
+def _write_register(key: AccessKey, value: dict[str, object], author: str) -> None:
     name = key.access_key_id
     register_writes.put_register(scope=users.KEY_SCOPE, name=name, value=value, author=author)
 
 
-def _current(key: AccessKey) -> dict[str, object]:
+def _read_register(key: AccessKey) -> dict[str, object]:
     value = registers.read(users.KEY_SCOPE, key.access_key_id)
     if value is None:
         raise AccessKeyError(f"The access key {key.access_key_id} was deleted meanwhile.")
@@ -154,14 +156,14 @@ def apply_access_key(name: str, value: registers.Value) -> None:
     secret = secretbox.unseal_from_cluster(str(value["secret"]), purpose=PURPOSE)
     key, _ = AccessKey.objects.get_or_create(
         access_key_id=name,
-        defaults={"created_at": clock.from_ms(users.number(value, "created_at_ms"))},
+        defaults={"created_at": clock.from_ms(users.int_field(value, "created_at_ms"))},
     )
     key.sealed_secret = secretbox.seal(secret, purpose=PURPOSE)
     key.name = str(value["name"])
     key.owner = str(value.get("limited_owner", value["owner"]))
     key.policy = str(value.get("policy", ""))
     key.is_enabled = bool(value["is_enabled"])
-    ends_at_ms = users.number(value, "ends_at_ms")
+    ends_at_ms = users.int_field(value, "ends_at_ms")
     key.ends_at = clock.from_ms(ends_at_ms) if ends_at_ms else None
     key.revision = users.next_revision(key.revision)
     key.save()
@@ -173,8 +175,8 @@ def apply_access_key(name: str, value: registers.Value) -> None:
 
 def define_registers() -> None:
     """Register the callbacks that apply changes of users and access keys on this node."""
-    registers.define(users.KEY_SCOPE, apply_access_key, keeps=users.revocation_stays)
-    registers.define(users.USER_SCOPE, users.apply_user, keeps=users.revocation_stays)
+    registers.define(users.KEY_SCOPE, apply_access_key, keeps=users.has_newer_revocation)
+    registers.define(users.USER_SCOPE, users.apply_user, keeps=users.has_newer_revocation)
 
 
 def find_key(access_key_id: str) -> AccessKey | None:

@@ -9,7 +9,7 @@ from functools import lru_cache
 from rs3gw.common import database
 from rs3gw.common.cache import cached
 from rs3gw.s3.accounts.core.checks import ROOT
-from rs3gw.s3.core.policies.acl_documents import Directory
+from rs3gw.s3.core.policies.acl_documents import AccountDirectory
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
@@ -20,7 +20,7 @@ _FIND_KEY = (
     "FROM s3_accesskey k LEFT JOIN s3_s3user u ON u.user_id = k.owner "
     "LEFT JOIN s3_s3user a ON a.user_id = u.account_id WHERE k.access_key_id = %s"
 )
-_FIND = (
+_FIND_USER = (
     "SELECT u.user_id, u.account_id, u.display_name, u.email, u.is_enabled, u.quota, "
     "a.is_enabled FROM s3_s3user u LEFT JOIN s3_s3user a ON a.user_id = u.account_id "
     "WHERE u.user_id = %s"
@@ -35,7 +35,7 @@ _FIND_EMAIL = (
 
 
 @dataclass(frozen=True, slots=True)
-class UserFacts:
+class CachedUser:
     """The fields of a user that requests need.
 
     Attributes:
@@ -56,7 +56,7 @@ class UserFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class KeyFacts:
+class CachedKey:
     """The fields of an access key that requests need.
 
     Attributes:
@@ -76,29 +76,29 @@ class KeyFacts:
     rights: Rights | None = None
 
 
-parsed = lru_cache(maxsize=1024)(parse_user_policy)
+parse_cached_policy = lru_cache(maxsize=1024)(parse_user_policy)
 # Replaces a policy or group that is missing on this node, because it may contain a Deny.
 _DENY_ALL = replace(
-    parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'),
+    parse_cached_policy('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'),
     title="the stand-in for a policy or group that this node does not have",
 )
-_ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True)
+_ROOT_USER = CachedUser(ROOT, ROOT, ROOT, "", is_enabled=True)
 
 
 def account_of(user_id: str) -> str:
     """Return the account that a user acts for; of an unknown id, the id itself."""
-    facts = user(user_id)
+    facts = find_user(user_id)
     return user_id if facts is None else facts.account_id
 
 
 def display_name(canonical_id: str) -> str:
     """Return the name to show for an id; the id itself when no user has it."""
-    facts = user(canonical_id)
+    facts = find_user(canonical_id)
     return canonical_id if facts is None else facts.display_name or canonical_id
 
 
-def is_known(canonical_id: str) -> bool:
-    return user(canonical_id) is not None
+def user_exists(canonical_id: str) -> bool:
+    return find_user(canonical_id) is not None
 
 
 def find_by_email(email: str) -> str | None:
@@ -107,11 +107,11 @@ def find_by_email(email: str) -> str | None:
     return None if row is None else str(row[0])
 
 
-DIRECTORY = Directory(known=is_known, resolve=find_by_email)
+DIRECTORY = AccountDirectory(known=user_exists, resolve=find_by_email)
 
 
 @cached
-def key(access_key_id: str) -> KeyFacts | None:
+def find_key(access_key_id: str) -> CachedKey | None:
     row = database.fetch_one(_FIND_KEY, (access_key_id,))
     if row is None:
         return None
@@ -125,7 +125,7 @@ def key(access_key_id: str) -> KeyFacts | None:
         own = {} if account_id == user_id else json.loads(inline)
         named = policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))
         rights = rights_of(account_id, user_id, own, named, limit)
-    return KeyFacts(
+    return CachedKey(
         access_key_id=access_key_id,
         sealed_secret=sealed,
         user_id=user_id,
@@ -146,9 +146,12 @@ def rights_of(
 ) -> Rights:
     """Return the rights of a user with its policies, and with that of one of its keys."""
     own = (
-        replace(parsed(text), title=f"the inline policy {name}") for name, text in inline.items()
+        replace(parse_cached_policy(text), title=f"the inline policy {name}")
+        for name, text in inline.items()
     )
-    limit = key_policy and replace(parsed(key_policy), title="the policy of the access key")
+    limit = key_policy and replace(
+        parse_cached_policy(key_policy), title="the policy of the access key"
+    )
     # Policies name users by id: display names are not unique, and anyone may choose any.
     principal = Principal(account_id, user_id, user_id)
     return Rights(principal, (*own, *named), limits=((limit,),) if limit else ())
@@ -157,36 +160,40 @@ def rights_of(
 def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Policy, ...]:
     """Return named policies, and those of groups."""
     wanted = set(names)
-    for attached in map(group, groups):
+    for attached in map(group_policy_names, groups):
         if attached is None:
             return (_DENY_ALL,)
         wanted.update(attached)
-    return tuple(policy(name) or _DENY_ALL for name in wanted)
+    return tuple(find_policy(name) or _DENY_ALL for name in wanted)
 
 
 @cached
-def policy(name: str) -> Policy | None:
+def find_policy(name: str) -> Policy | None:
     row = database.fetch_one(_FIND_POLICY, (name,))
-    return None if row is None else replace(parsed(row[0]), title=f"the named policy {name}")
+    return (
+        None
+        if row is None
+        else replace(parse_cached_policy(row[0]), title=f"the named policy {name}")
+    )
 
 
 @cached
-def group(name: str) -> tuple[str, ...] | None:
+def group_policy_names(name: str) -> tuple[str, ...] | None:
     """Return the names of a group's policies; empty if it is disabled, None if it is unknown."""
     row = database.fetch_one(_FIND_GROUP, (name,))
     return None if row is None else tuple(json.loads(row[0]) if row[1] else ())
 
 
 @cached
-def user(user_id: str) -> UserFacts | None:
+def find_user(user_id: str) -> CachedUser | None:
     if not user_id or "\0" in user_id:
         return None
-    row = database.fetch_one(_FIND, (user_id,))
+    row = database.fetch_one(_FIND_USER, (user_id,))
     if row is None:
-        return _ROOT_FACTS if user_id == ROOT else None
+        return _ROOT_USER if user_id == ROOT else None
     found_id, account_id, name, email, is_enabled, quota, account_enabled = row
     is_account = account_id in ("", found_id)
-    return UserFacts(
+    return CachedUser(
         user_id=found_id,
         account_id=found_id if is_account else account_id,
         display_name=name,

@@ -15,12 +15,12 @@ from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.storage.models import Bucket, BucketState
 
 
-def settings_naming(account: str, *, deleted_hlc: int) -> list[str]:
+def settings_granting_access(account: str, *, deleted_hlc: int) -> list[str]:
     """Return those policies and access lists, each as `the policy of photos`."""
-    return sorted(set(_settings_naming(account, deleted_hlc)))
+    return sorted(set(_iter_granting_settings(account, deleted_hlc)))
 
 
-def _settings_naming(account: str, deleted_hlc: int) -> Iterator[str]:
+def _iter_granting_settings(account: str, deleted_hlc: int) -> Iterator[str]:
     buckets = Bucket.objects.exclude(state=BucketState.DELETED).exclude(owner=account)
     names = {setting_scope(bucket): bucket.name for bucket in buckets}
     settings = Register.objects.filter(

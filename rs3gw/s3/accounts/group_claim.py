@@ -14,7 +14,7 @@ from rs3gw.common.cache import cached
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.policies.model import Policy
-from rs3gw.s3.core.policies.needed_groups import KEY, conditions_in
+from rs3gw.s3.core.policies.needed_groups import KEY, group_conditions
 from rs3gw.s3.models import S3Policy
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -25,31 +25,35 @@ Limits = Iterable[tuple[Sequence[str], str]]
 _DIGEST = "rs3gw:group-conditions"
 
 
-def shortened(claims: Claims, limits: Limits) -> Claims:
+def without_unneeded_groups(claims: Claims, limits: Limits) -> Claims:
     """Return the claims without the groups that no policy needs."""
     if KEY not in claims or _DIGEST in claims:
         return claims
-    conditions = conditions_in((*_stored_policies(), *map(cached_users.parsed, _documents(limits))))
+    conditions = group_conditions(
+        (*_stored_policies(), *map(cached_users.parse_cached_policy, _policy_documents(limits)))
+    )
     return {**claims, KEY: conditions.needed(claims[KEY]), _DIGEST: [conditions.digest]}
 
 
 def is_outdated(claims: Claims, limits: Limits) -> bool:
-    """Return whether a policy may now restrict a group that `shortened` left out."""
-    return _DIGEST in claims and claims[_DIGEST][0] != _digests("")(_documents(limits))
+    """Return whether a policy may now restrict a group that `without_unneeded_groups` left out."""
+    return _DIGEST in claims and claims[_DIGEST][0] != _digest_function("")(
+        _policy_documents(limits)
+    )
 
 
-def _documents(limits: Limits) -> tuple[str, ...]:
+def _policy_documents(limits: Limits) -> tuple[str, ...]:
     return tuple(document for _, document in limits if document)
 
 
 @cached
-def _digests(_: str) -> Callable[[tuple[str, ...]], str]:
+def _digest_function(_: str) -> Callable[[tuple[str, ...]], str]:
     """Return a function from session policies to the digest, for the stored policies of now."""
     stored = _stored_policies()
 
     @lru_cache(maxsize=256)
     def digest(documents: tuple[str, ...]) -> str:
-        return conditions_in((*stored, *map(cached_users.parsed, documents))).digest
+        return group_conditions((*stored, *map(cached_users.parse_cached_policy, documents))).digest
 
     return digest
 
@@ -64,8 +68,8 @@ def _stored_policies() -> list[Policy]:
     bucket_names = Bucket.objects.filter(incarnation__in=incarnations).values("name")
     buckets = Bucket.objects.filter(state__in=SERVED_STATES, name__in=bucket_names)
     found = (
-        *map(cached_users.policy, names),
-        *(bucket_settings.of(bucket).policy for bucket in buckets),
+        *map(cached_users.find_policy, names),
+        *(bucket_settings.for_bucket(bucket).policy for bucket in buckets),
     )
     return [policy for policy in found if policy is not None]
 

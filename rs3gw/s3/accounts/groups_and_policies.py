@@ -35,8 +35,8 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
 def delete_policy(name: str, *, author: str = "") -> None:
     """Delete a policy that is attached to no user or group."""
     with users.change_lock():
-        if holders := holders_of(name):
-            first = users.first_names(holders)
+        if holders := attachments_of(name):
+            first = users.abbreviate_names(holders)
             raise users.UserConflict(f"Detach the policy {name} from {first} first.")
         register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
 
@@ -61,14 +61,14 @@ def put_group(
     changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))
     joining_or_leaving = [users.get_user(user_id) for user_id in sorted(changed)]
     for user in joining_or_leaving:
-        users.refuse_account(user)
+        users.require_non_account(user)
     with users.change_lock():
         former = registers.read(GROUP_SCOPE, name)
         value = dict(former or {"attached_policies": [], "is_enabled": True})
         if attached_policies is not None:
             value["attached_policies"] = users.checked_names(S3Policy, attached_policies)
         if is_enabled is not None and is_enabled != value["is_enabled"]:
-            value = {**value, "is_enabled": True} if is_enabled else users.disabled(value)
+            value = {**value, "is_enabled": True} if is_enabled else users.as_revoked(value)
         if value != former:
             register_writes.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
     for user in joining_or_leaving:
@@ -80,24 +80,24 @@ def delete_group(name: str, *, author: str = "") -> None:
     """Delete a group that has no members."""
     with users.change_lock():
         if members := members_by_group().get(name):
-            first = users.first_names(members)
+            first = users.abbreviate_names(members)
             raise users.UserConflict(f"Remove the members of the group {name} first: {first}.")
         register_writes.delete_register(scope=GROUP_SCOPE, name=name, author=author)
 
 
 def set_member(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
     """Add a user to a group, or remove it."""
-    _set_listed(user, S3Group, group, is_listed=is_member, author=author)
+    _update_name_list(user, S3Group, group, is_listed=is_member, author=author)
 
 
 def set_attached(
     policy: str, holder: S3User | S3Group, *, is_attached: bool, author: str = ""
 ) -> None:
     """Attach a policy to a user or group, or detach it."""
-    _set_listed(holder, S3Policy, policy, is_listed=is_attached, author=author)
+    _update_name_list(holder, S3Policy, policy, is_listed=is_attached, author=author)
 
 
-def _set_listed(
+def _update_name_list(
     holder: S3User | S3Group,
     model: type[S3Policy | S3Group],
     name: str,
@@ -108,17 +108,17 @@ def _set_listed(
     """Add or remove one name in a list, without losing concurrent changes."""
     scope, field = GROUP_SCOPE, "groups" if model is S3Group else "attached_policies"
     if isinstance(holder, S3User):
-        users.refuse_account(holder)
+        users.require_non_account(holder)
         scope = users.USER_SCOPE
     with users.change_lock():
         value = registers.read(scope, str(holder))
         if value is None:
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
-        others = sorted(set(users.names(value, field)) - {name})
+        others = sorted(set(users.list_field(value, field)) - {name})
         names = users.checked_names(model, [*others, name]) if is_listed else others
         value = {**value, field: names}
         if isinstance(holder, S3User):
-            users.publish(holder.user_id, value, author)
+            users.write_user_register(holder.user_id, value, author)
         else:
             register_writes.put_register(scope=scope, name=holder.name, value=value, author=author)
 
@@ -131,7 +131,7 @@ def members_by_group() -> dict[str, list[str]]:
     return members
 
 
-def holders_of(policy: str) -> list[str]:
+def attachments_of(policy: str) -> list[str]:
     """Return the groups and users that have a policy attached, such as `group editors`."""
     rows = {
         "group": S3Group.objects.values_list("name", "attached_policies"),
@@ -152,7 +152,7 @@ def _apply_group(name: str, value: registers.Value) -> None:
     if value is None:
         S3Group.objects.filter(name=name).delete()
     else:
-        attached = users.names(value, "attached_policies")
+        attached = users.list_field(value, "attached_policies")
         fields = {"attached_policies": attached, "is_enabled": bool(value["is_enabled"])}
         S3Group.objects.update_or_create(name=name, defaults=fields)
     cache.invalidate()
@@ -160,4 +160,4 @@ def _apply_group(name: str, value: registers.Value) -> None:
 
 def define_registers() -> None:
     registers.define(POLICY_SCOPE, _apply_policy)
-    registers.define(GROUP_SCOPE, _apply_group, keeps=users.revocation_stays)
+    registers.define(GROUP_SCOPE, _apply_group, keeps=users.has_newer_revocation)

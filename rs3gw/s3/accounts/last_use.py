@@ -18,44 +18,44 @@ from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
 SECTION = "keys"
-EXACT_TO_SECONDS = 300.0
-SENT_FOR = timedelta(hours=1)
-SENT_MAX = 500
+RESOLUTION_SECONDS = 300.0
+GOSSIP_WINDOW = timedelta(hours=1)
+GOSSIP_KEYS_MAX = 500
 KEYS_MAX = 10_000
 
-_noted: dict[str, float] = process_state.resettable({})
+_recorded_at: dict[str, float] = process_state.resettable({})
 _last_used = prepared(
     AccessKey.objects.exclude(last_used_at=None)
     .order_by("-last_used_at")
-    .values_list("access_key_id", "last_used_at")[:SENT_MAX]
+    .values_list("access_key_id", "last_used_at")[:GOSSIP_KEYS_MAX]
 )
 
 
-def note(access_key_id: str) -> None:
+def record_use(access_key_id: str) -> None:
     """Store that a key was used now, unless a use within the last minutes is stored."""
     now = clock.monotonic()
-    last = _noted.get(access_key_id)
-    if last is not None and now - last < EXACT_TO_SECONDS:
+    last = _recorded_at.get(access_key_id)
+    if last is not None and now - last < RESOLUTION_SECONDS:
         return
-    if len(_noted) >= KEYS_MAX:
-        _noted.clear()
-    _noted[access_key_id] = now
+    if len(_recorded_at) >= KEYS_MAX:
+        _recorded_at.clear()
+    _recorded_at[access_key_id] = now
     try:
-        commit.run_soon(lambda: _raise(access_key_id, clock.utcnow()))
+        commit.run_soon(lambda: _advance_last_used(access_key_id, clock.utcnow()))
     except (DatabaseError, Rs3gwError):
         # Not worth a failed request; the next use is stored in a few minutes.
         logger.warning("the last use of access key %s could not be stored", access_key_id)
 
 
-def _raise(access_key_id: str, moment: datetime) -> None:
+def _advance_last_used(access_key_id: str, moment: datetime) -> None:
     key = AccessKey.objects.filter(access_key_id=access_key_id)
     is_older = Q(last_used_at=None) | Q(last_used_at__lt=moment)
     key.filter(is_older).update(last_used_at=moment)
 
 
-def for_gossip() -> dict[str, int]:
+def gossip_section() -> dict[str, int]:
     """Return the keys that were used within the last hour, with the time in ms since 1970."""
-    since = clock.utcnow() - SENT_FOR
+    since = clock.utcnow() - GOSSIP_WINDOW
     return {key_id: clock.to_ms(at) for key_id, at in _last_used() if at and at > since}
 
 
@@ -66,11 +66,11 @@ def save_from_gossip(node_id: str, section: object) -> None:
         return
     reported = {
         key_id: clock.from_ms(moment_ms)
-        for key_id, moment_ms in list(section.items())[:SENT_MAX]
+        for key_id, moment_ms in list(section.items())[:GOSSIP_KEYS_MAX]
         # Ignore times from a clock that is ahead.
         if isinstance(moment_ms, int) and 0 < moment_ms <= clock.now_ms()
     }
     known = AccessKey.objects.filter(access_key_id__in=reported)
     for key_id, last_used_at in known.values_list("access_key_id", "last_used_at"):
         if last_used_at is None or last_used_at < reported[key_id]:
-            _raise(key_id, reported[key_id])
+            _advance_last_used(key_id, reported[key_id])

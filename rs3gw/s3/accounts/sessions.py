@@ -66,13 +66,13 @@ class Session:
     seed: str = field(default="", repr=False)
 
 
-def issue(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
+def issue_session(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
     """Return a new session with its secret access key and its token.
 
     It expires no later than the access key or session that requests it.
     """
     key_id, now_ms = "ASIA" + ids.new_access_key_id()[-16:], clock.now_ms()
-    source = cached_users.key(draft.source_key_id)
+    source = cached_users.find_key(draft.source_key_id)
     key_end_ms = clock.to_ms(source.ends_at) if source and source.ends_at else 0
     ends_ms = (now_ms + 1000 * duration_seconds, draft.expires_at_ms, key_end_ms)
     registers_watched = (
@@ -96,7 +96,11 @@ def issue(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
         token = secretbox.seal_for_cluster(packed, purpose=purpose)
     else:
         token = secretbox.seal_with(_web_secrets()[0], packed, purpose=purpose)
-    return session, _secret(token, session.seed, source.sealed_secret if source else "")[0], token
+    return (
+        session,
+        _derive_secret(token, session.seed, source.sealed_secret if source else "")[0],
+        token,
+    )
 
 
 def _web_secrets() -> tuple[str, ...]:
@@ -129,7 +133,7 @@ def _decrypt(token: str, region: str, web_secrets: tuple[str, ...]) -> Session:
 
 
 @lru_cache(maxsize=1024)
-def _secret(token: str, seed: str, sealed_source: str) -> tuple[str, str]:
+def _derive_secret(token: str, seed: str, sealed_source: str) -> tuple[str, str]:
     """Return the secret access key of a session, plain and sealed.
 
     It depends on the secret of the source key, so the cluster secret alone cannot forge it.
@@ -140,26 +144,29 @@ def _secret(token: str, seed: str, sealed_source: str) -> tuple[str, str]:
     return secret.decode(), secretbox.seal(secret, purpose=access_keys.PURPOSE)
 
 
-def key_of(access_key_id: str, token: str) -> cached_users.KeyFacts:
+def as_access_key(access_key_id: str, token: str) -> cached_users.CachedKey:
     """Return temporary credentials as an access key; it has the id of their source key.
 
     Raises:
-        S3Error: InvalidToken, or what `check` raises.
+        S3Error: InvalidToken, or what `validate_session` raises.
     """
     session = read_token(access_key_id, token)
-    source = check(session)
+    source = validate_session(session)
     rights = (source and source.rights) or Rights(
         Principal(session.account_id, session.user_id, session.user_id),
         cached_users.policies_of(session.policies, session.groups),
         context={name: tuple(values) for name, values in session.claims.items()},
     )
     limits = [
-        cached_users.policies_of(names) + ((cached_users.parsed(document),) if document else ())
+        cached_users.policies_of(names)
+        + ((cached_users.parse_cached_policy(document),) if document else ())
         for names, document in session.limits
     ]
-    return cached_users.KeyFacts(
+    return cached_users.CachedKey(
         access_key_id=session.source_key_id,
-        sealed_secret=_secret(token, session.seed, source.sealed_secret if source else "")[1],
+        sealed_secret=_derive_secret(token, session.seed, source.sealed_secret if source else "")[
+            1
+        ],
         user_id=session.user_id,
         account_id=session.account_id,
         is_enabled=True,
@@ -171,7 +178,7 @@ def key_of(access_key_id: str, token: str) -> cached_users.KeyFacts:
     )
 
 
-def check(session: Session) -> cached_users.KeyFacts | None:
+def validate_session(session: Session) -> cached_users.CachedKey | None:
     """Return the source key of a valid session; None for a web identity.
 
     Raises:
@@ -184,10 +191,10 @@ def check(session: Session) -> cached_users.KeyFacts | None:
         raise S3Error("ExpiredToken", "A policy on groups has changed. Request new credentials.")
     source = None
     if not session.source_key_id:
-        account = cached_users.user(session.account_id)
+        account = cached_users.find_user(session.account_id)
         is_valid = bool(account and account.is_enabled and session.user_id.startswith(WEB_PREFIX))
         is_valid &= session.account_id == settings.RS3GW_STS_ACCOUNT
-    elif source := cached_users.key(session.source_key_id):
+    elif source := cached_users.find_key(session.source_key_id):
         is_valid = source.is_enabled and source.is_user_enabled
         is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
         is_valid &= source.ends_at is None or source.ends_at > clock.utcnow()
@@ -212,17 +219,17 @@ def _revocation_count(register: str) -> int:
     scope, _, name = register.partition("/")
     value = registers.read(scope, name) or {}
     # A key that is deleted and created again has the same id and counts from 0.
-    created = users.number(value, "created_at_ms") if scope == users.KEY_SCOPE else 0
-    return created + users.number(value, "revoked")
+    created = users.int_field(value, "created_at_ms") if scope == users.KEY_SCOPE else 0
+    return created + users.int_field(value, "revoked")
 
 
-def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
+def revoke_sessions(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
     """Revoke one session, or all current sessions of a user, on every node."""
     if bool(access_key_id) == bool(user):
         raise users.UserError("Specify either the access key ID of a session or a user.")
     if access_key_id and not KEY_ID.fullmatch(access_key_id):
         raise users.UserError("The access key ID of a session is ASIA and 16 more characters.")
-    if user and not WEB_USER_ID.fullmatch(user) and not cached_users.is_known(user):
+    if user and not WEB_USER_ID.fullmatch(user) and not cached_users.user_exists(user):
         raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
     name = f"user/{user}" if user else f"key/{access_key_id}"
     value = {"revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
@@ -230,4 +237,4 @@ def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
 
 
 def define_registers() -> None:
-    registers.define(END_SCOPE, lambda name, value: invalidate(), keeps=users.revocation_stays)
+    registers.define(END_SCOPE, lambda name, value: invalidate(), keeps=users.has_newer_revocation)

@@ -30,35 +30,35 @@ KEY_SCOPE = "access_key"
 # Older releases would ignore the policy of a key, and the named policies of a user. They get this
 # as its owner or account, find no such user, and refuse the key.
 LIMITED = "(limited)"
-NAMED_MAX = 3
+NAMES_SHOWN_MAX = 3
 
 
-def revocation_stays(current: registers.Value, incoming: registers.Value) -> bool:
+def has_newer_revocation(current: registers.Value, incoming: registers.Value) -> bool:
     """Return whether `current` is a revocation that the author of `incoming` did not know."""
     if current is None or incoming is None:
         return False
-    return number(current, "revoked") > number(incoming, "revoked")
+    return int_field(current, "revoked") > int_field(incoming, "revoked")
 
 
-def number(value: Mapping[str, object], name: str) -> int:
+def int_field(value: Mapping[str, object], name: str) -> int:
     """Return a whole number from a register's value, 0 when it is missing."""
     return int(str(value.get(name, 0)))
 
 
-def names(value: Mapping[str, object], field: str) -> list[str]:
+def list_field(value: Mapping[str, object], field: str) -> list[str]:
     """Return a list of names from a register's value, empty when it is missing."""
     stored = value.get(field)
     return [str(name) for name in stored] if isinstance(stored, list) else []
 
 
-def account_in(value: Mapping[str, object]) -> str:
+def account_id_of(value: Mapping[str, object]) -> str:
     """Return the account from the value of a user's register; see `LIMITED`."""
     return str(value.get("limited_account", value.get("account_id", "")))
 
 
-def disabled(value: Mapping[str, object]) -> dict[str, object]:
-    """Return a register's value as revoked; see `revocation_stays`."""
-    return {**value, "is_enabled": False, "revoked": number(value, "revoked") + 1}
+def as_revoked(value: Mapping[str, object]) -> dict[str, object]:
+    """Return a register's value as revoked; see `has_newer_revocation`."""
+    return {**value, "is_enabled": False, "revoked": int_field(value, "revoked") + 1}
 
 
 def next_revision(revision: int) -> int:
@@ -66,9 +66,11 @@ def next_revision(revision: int) -> int:
     return max(revision + 1, int(clock.now() * 1_000_000))
 
 
-def first_names(names: Sequence[str]) -> str:
+def abbreviate_names(names: Sequence[str]) -> str:
     """Return the first few names, for an error message."""
-    return ", ".join(names[:NAMED_MAX]) + (" and more" if len(names) > NAMED_MAX else "")
+    return ", ".join(names[:NAMES_SHOWN_MAX]) + (
+        " and more" if len(names) > NAMES_SHOWN_MAX else ""
+    )
 
 
 def change_lock() -> AbstractContextManager[None]:
@@ -161,17 +163,17 @@ def create_user(
         if account != wanted:
             _check_account(wanted, account)
         else:
-            _check_inherits_nothing(wanted)
+            _check_no_inherited_access(wanted)
         value = {
             "account_id": account,
-            "display_name": _display_name(display_name or wanted),
-            "email": _email(email, wanted),
+            "display_name": _checked_display_name(display_name or wanted),
+            "email": _checked_email(email, wanted),
             "policies": {},
             "is_enabled": True,
             "revoked": 0,
             "created_at_ms": clock.now_ms(),
         }
-        publish(wanted, value, author)
+        write_user_register(wanted, value, author)
     return S3User.objects.get(user_id=wanted)
 
 
@@ -193,15 +195,15 @@ def update_user(  # noqa: PLR0913  (one for each field)
         UserConflict: The e-mail address is another user's.
     """
     with change_lock():
-        value = _current(user)
+        value = _read_register(user)
         if display_name is not None:
-            value["display_name"] = _display_name(display_name or user.user_id)
+            value["display_name"] = _checked_display_name(display_name or user.user_id)
         if email is not None:
-            value["email"] = _email(email, user.user_id)
+            value["email"] = _checked_email(email, user.user_id)
         if is_enabled:
             value["is_enabled"] = True
         elif is_enabled is not None:
-            value = disabled(value)
+            value = as_revoked(value)
         if quota is not None:
             if not user.is_account():
                 raise UserError(
@@ -209,12 +211,12 @@ def update_user(  # noqa: PLR0913  (one for each field)
                 )
             value["quota"] = quota.to_text()
         if attached_policies or groups:
-            refuse_account(user)
+            require_non_account(user)
         if attached_policies is not None:
             value["attached_policies"] = checked_names(S3Policy, attached_policies)
         if groups is not None:
             value["groups"] = checked_names(S3Group, groups)
-        publish(user.user_id, value, author)
+        write_user_register(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -234,8 +236,8 @@ def delete_user(user: S3User, *, author: str = "") -> None:
         ("access keys", keys.values_list("access_key_id", flat=True)),
         ("users", users.values_list("user_id", flat=True)),
     ):
-        if owned := list(names[: NAMED_MAX + 1]):
-            first = first_names(owned)
+        if owned := list(names[: NAMES_SHOWN_MAX + 1]):
+            first = abbreviate_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
     grant_rows.end(account=user.user_id)
@@ -253,21 +255,21 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
     raise_if_problem(checks.policy_name_problem(name))
     checks.check_user_policy(text, stored=user.policies.get(name, ""))
     with change_lock():
-        value = _current(user)
-        policies = {**_policies(value), name: text}
+        value = _read_register(user)
+        policies = {**_inline_policies(value), name: text}
         if len(policies) > checks.POLICIES_MAX:
             raise UserError(f"A user has at most {checks.POLICIES_MAX} inline policies.")
-        publish(user.user_id, {**value, "policies": policies}, author)
+        write_user_register(user.user_id, {**value, "policies": policies}, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
 def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
     with change_lock():
-        value = _current(user)
-        policies = _policies(value)
+        value = _read_register(user)
+        policies = _inline_policies(value)
         if policies.pop(name, None) is None:
             raise NoSuchUserPolicy(f"{user.user_id} has no policy {name}.")
-        publish(user.user_id, {**value, "policies": policies}, author)
+        write_user_register(user.user_id, {**value, "policies": policies}, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -278,16 +280,16 @@ def apply_user(name: str, value: registers.Value) -> None:
         # A paired region or an earlier release deletes an account without its grants.
         grant_rows.end(account=name)
     else:
-        created_at = clock.from_ms(number(value, "created_at_ms"))
+        created_at = clock.from_ms(int_field(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})
         rule_owners.on_account_saved(name)
         user.created_at = created_at
-        user.account_id = account_in(value) or name
+        user.account_id = account_id_of(value) or name
         user.display_name = str(value["display_name"])
         user.email = str(value["email"])
-        user.policies = _policies(value)
-        user.attached_policies = names(value, "attached_policies")
-        user.groups = names(value, "groups")
+        user.policies = _inline_policies(value)
+        user.attached_policies = list_field(value, "attached_policies")
+        user.groups = list_field(value, "groups")
         user.is_enabled = bool(value["is_enabled"])
         # Nodes of earlier releases write none.
         user.quota = str(value.get("quota", ""))
@@ -296,7 +298,7 @@ def apply_user(name: str, value: registers.Value) -> None:
     cache.invalidate()
 
 
-def publish(user_id: str, value: dict[str, object], author: str) -> None:
+def write_user_register(user_id: str, value: dict[str, object], author: str) -> None:
     """Write the register of a user."""
     value["account_id"] = value.pop("limited_account", value["account_id"])
     if value.get("attached_policies") or value.get("groups"):
@@ -304,7 +306,7 @@ def publish(user_id: str, value: dict[str, object], author: str) -> None:
     register_writes.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
 
 
-def _current(user: S3User) -> dict[str, object]:
+def _read_register(user: S3User) -> dict[str, object]:
     value = registers.read(USER_SCOPE, user.user_id)
     if value is not None:
         return dict(value)
@@ -321,7 +323,7 @@ def _current(user: S3User) -> dict[str, object]:
     }
 
 
-def _policies(value: registers.Value) -> dict[str, str]:
+def _inline_policies(value: registers.Value) -> dict[str, str]:
     stored = (value or {}).get("policies")
     return {str(k): str(v) for k, v in stored.items()} if isinstance(stored, dict) else {}
 
@@ -334,22 +336,24 @@ def _check_account(user_id: str, account_id: str) -> None:
         raise UserConflict(f"{user_id} owns buckets already, so it can only be an account.")
 
 
-def _check_inherits_nothing(account: str) -> None:
+def _check_no_inherited_access(account: str) -> None:
     deleted_hlc = registers.hlc_of(USER_SCOPE, account)
-    if deleted_hlc and (found := former_access.settings_naming(account, deleted_hlc=deleted_hlc)):
+    if deleted_hlc and (
+        found := former_access.settings_granting_access(account, deleted_hlc=deleted_hlc)
+    ):
         raise UserConflict(
-            f"The deleted {account} is still named in {first_names(found)}, and a new account "
+            f"The deleted {account} is still named in {abbreviate_names(found)}, and a new account "
             f"would inherit that access. Remove {account} there, or choose another ID. If a policy "
             "is meant for the new account, save it again first."
         )
 
 
-def _display_name(name: str) -> str:
+def _checked_display_name(name: str) -> str:
     raise_if_problem(checks.display_name_problem(name))
     return name
 
 
-def _email(email: str, user_id: str) -> str:
+def _checked_email(email: str, user_id: str) -> str:
     raise_if_problem(checks.email_problem(email))
     lower_case = email.lower()
     other = S3User.objects.filter(email=lower_case).exclude(user_id=user_id).first()
@@ -363,7 +367,7 @@ def raise_if_problem(problem: str) -> None:
         raise UserError(problem)
 
 
-def refuse_account(user: S3User) -> None:
+def require_non_account(user: S3User) -> None:
     if user.is_account():
         raise UserError(
             f"{user.user_id} is an account and has full access to its buckets. Policies and groups "

@@ -16,18 +16,18 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.accounts import access_keys, sessions, users
 from rs3gw.s3.admin import policy_warnings
-from rs3gw.s3.admin.addresses import address, require_permission
+from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm
 from rs3gw.s3.admin.keys import show_secret
 from rs3gw.s3.core.policies.review import review, warnings
-from rs3gw.s3.core.policies.templates import describe, policy_name, policy_text
+from rs3gw.s3.core.policies.templates import describe_template_policy, policy_name, policy_text
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.s3.sts.issued_sessions import list_sessions
 from rs3gw.storage import selectors as storage
 
 USERS_SHOWN = 500
-NAMES_OFFERED = 500
-OLD_AFTER = timedelta(days=365)
+BUCKET_SUGGESTIONS_MAX = 500
+OLD_KEY_AGE = timedelta(days=365)
 DAY_SECONDS = 86_400
 OVERLAPS = (
     (DAY_SECONDS, "1 day"),
@@ -38,7 +38,7 @@ OVERLAPS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Grant:
+class InlinePolicyRow:
     """An inline policy; `summary` says what it allows, "" when it comes from no template."""
 
     name: str
@@ -67,10 +67,10 @@ def show_users(request: HttpRequest) -> HttpResponse:
     rows = [
         {
             "summary": summary,
-            "url": address("access-user", user=summary.user.user_id),
-            "mark": policy_warnings.mark(map(review, summary.user.policies.values())),
+            "url": admin_url("access-user", user=summary.user.user_id),
+            "mark": policy_warnings.warning_badge(map(review, summary.user.policies.values())),
             "permissions": [
-                *(grant.summary or grant.name for grant in _grants(summary.user)),
+                *(grant.summary or grant.name for grant in _inline_policy_rows(summary.user)),
                 *(f"policy {name}" for name in summary.user.attached_policies),
                 *(f"group {name}" for name in summary.user.groups),
             ],
@@ -86,11 +86,14 @@ def show_users(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/access.html", context)
 
 
-def _grants(user: S3User) -> list[Grant]:
-    return [Grant(name, describe(text), text) for name, text in sorted(user.policies.items())]
+def _inline_policy_rows(user: S3User) -> list[InlinePolicyRow]:
+    return [
+        InlinePolicyRow(name, describe_template_policy(text), text)
+        for name, text in sorted(user.policies.items())
+    ]
 
 
-def _warnings(user: S3User) -> list[str]:
+def _policy_warnings(user: S3User) -> list[str]:
     """Return the warnings about all policies that apply to a user or to one of its keys."""
     of_groups = S3Group.objects.filter(name__in=user.groups, is_enabled=True)
     names = set(user.attached_policies).union(*(one.attached_policies for one in of_groups))
@@ -112,16 +115,16 @@ def show_user(request: HttpRequest) -> HttpResponse:
         raise Http404("There is no such user.")
     if request.method == "POST":
         return _change_user(request, user)
-    return _show(request, user, GrantForm())
+    return _render_user(request, user, GrantForm())
 
 
-def _show(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
+def _render_user(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
     now, keys = clock.utcnow(), AccessKey.objects.filter(owner=user.user_id)
     context = {
         "title": user.display_name or user.user_id,
         "user_shown": user,
-        "grants": _grants(user),
-        "warnings": _warnings(user),
+        "grants": _inline_policy_rows(user),
+        "warnings": _policy_warnings(user),
         "keys": [_key_row(key, now) for key in keys.order_by("-created_at")],
         "destinations": grants_table("account", user.user_id),
         "form": form,
@@ -141,14 +144,14 @@ def _key_row(key: AccessKey, now: datetime) -> KeyRow:
         state = (f"Ends in {format_duration((key.ends_at - now).total_seconds())}", "warn")
     else:
         state = ("Ended", "off")
-    is_old = is_usable and key.ends_at is None and now - key.created_at > OLD_AFTER
-    return KeyRow(key, state, is_usable, is_old, address("access-key", key=key.access_key_id))
+    is_old = is_usable and key.ends_at is None and now - key.created_at > OLD_KEY_AGE
+    return KeyRow(key, state, is_usable, is_old, admin_url("access-key", key=key.access_key_id))
 
 
 def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
     author = request.user.get_username()
     action = request.POST.get("action")
-    here = HttpResponseRedirect(address("access-user", user=user.user_id))
+    here = HttpResponseRedirect(admin_url("access-user", user=user.user_id))
     with errors_as_messages(request):
         if action == "new-key":
             require_permission(request, "s3.change_accesskey")
@@ -159,8 +162,8 @@ def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
         if action == "grant":
             form = GrantForm(request.POST)
             if not form.is_valid():
-                return _show(request, user, form)
-            grant(user, form.cleaned_data, author)
+                return _render_user(request, user, form)
+            add_template_policy(user, form.cleaned_data, author)
         elif action == "revoke":
             users.delete_user_policy(user, request.POST.get("policy", ""), author=author)
         elif action in ("disable", "enable"):
@@ -172,7 +175,7 @@ def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
     return here
 
 
-def grant(user: S3User, values: Mapping[str, str], author: str) -> None:
+def add_template_policy(user: S3User, values: Mapping[str, str], author: str) -> None:
     kind, bucket = values["may"], values["bucket"]
     text = policy_text(kind, bucket, sees_names=bool(values["sees_names"]))
     users.put_user_policy(user, policy_name(kind, bucket), text, author=author)
@@ -196,7 +199,7 @@ def new_user(request: HttpRequest) -> HttpResponse:
 
 
 def bucket_names() -> list[str]:
-    return [bucket.name for bucket in storage.list_buckets()[:NAMES_OFFERED]]
+    return [bucket.name for bucket in storage.list_buckets()[:BUCKET_SUGGESTIONS_MAX]]
 
 
 def _create_user_with_key(values: Mapping[str, str], author: str) -> tuple[AccessKey, str]:
@@ -207,7 +210,7 @@ def _create_user_with_key(values: Mapping[str, str], author: str) -> tuple[Acces
         author=author,
     )
     if values["account"]:
-        grant(user, values, author)
+        add_template_policy(user, values, author)
     return access_keys.create_access_key(owner=user.user_id, author=author)
 
 
@@ -221,17 +224,17 @@ def change_key(request: HttpRequest) -> HttpResponse:
     require_permission(request, "s3.change_accesskey")
     author = request.user.get_username()
     action = request.POST.get("action", "")
-    back = HttpResponseRedirect(address("access-user", user=key.owner))
+    back = HttpResponseRedirect(admin_url("access-user", user=key.owner))
     with errors_as_messages(request):
         if action == "rotate":
-            return _rotate(request, key, author)
+            return _rotate_key(request, key, author)
         if action == "disable":
             access_keys.disable_access_key(key, author=author)
         elif action == "keep":
-            access_keys.end_access_key(key, None, author=author)
+            access_keys.set_access_key_expiry(key, None, author=author)
         elif action == "enable":
             if key.has_ended(clock.utcnow()):
-                access_keys.end_access_key(key, None, author=author)
+                access_keys.set_access_key_expiry(key, None, author=author)
             if not key.is_enabled:
                 access_keys.enable_access_key(key, author=author)
         else:
@@ -241,7 +244,7 @@ def change_key(request: HttpRequest) -> HttpResponse:
     return back
 
 
-def _rotate(request: HttpRequest, key: AccessKey, author: str) -> HttpResponse:
+def _rotate_key(request: HttpRequest, key: AccessKey, author: str) -> HttpResponse:
     overlaps = {str(seconds): seconds for seconds, _ in OVERLAPS}
     seconds = overlaps.get(request.POST.get("overlap", ""), OVERLAPS[1][0])
     created = access_keys.rotate_access_key(key, overlap_seconds=seconds, author=author)
@@ -258,10 +261,12 @@ def show_sessions(request: HttpRequest) -> HttpResponse:
         require_permission(request, "s3.change_accesskey")
         key_id, user = request.POST.get("access_key_id", ""), request.POST.get("user", "")
         with errors_as_messages(request):
-            sessions.end(access_key_id=key_id, user=user, author=request.user.get_username())
+            sessions.revoke_sessions(
+                access_key_id=key_id, user=user, author=request.user.get_username()
+            )
             ended = f"all sessions of {user}" if user else f"the session {key_id}"
             messages.success(request, f"Ended {ended}. Other nodes follow within seconds.")
-        return HttpResponseRedirect(address("access-sessions", find=find))
+        return HttpResponseRedirect(admin_url("access-sessions", find=find))
     context = {
         "title": "Sessions",
         "find": find,

@@ -15,30 +15,30 @@ from rs3gw.s3.admin.addresses import require_permission
 from rs3gw.s3.core.policies.explanation import CitedStatement
 
 
-def _text(label: str, help_text: str = "", **options: Any) -> forms.CharField:
+def _text_field(label: str, help_text: str = "", **options: Any) -> forms.CharField:
     return forms.CharField(
         label=label, help_text=help_text, required=False, max_length=4096, **options
     )
 
 
-def _lines(example: str) -> forms.Textarea:
+def _textarea(example: str) -> forms.Textarea:
     return forms.Textarea({"rows": 2, "placeholder": example, "spellcheck": "false"})
 
 
 class AttemptForm(forms.Form):
-    user = _text("User ID", "Leave it empty for an anonymous request.")
+    user = _text_field("User ID", "Leave it empty for an anonymous request.")
     action = forms.ChoiceField(
         choices=[(name, name) for name in access_check.ACTIONS], initial="s3:GetObject"
     )
-    bucket = _text("Bucket", widget=forms.TextInput({"list": "bucket-names"}))
-    key = _text("Key", "Of the object, or the prefix of a listing.", strip=False)
-    access_key_id = _text("Access key ID", "Also checks the key's state and its own policy.")
-    version_id = _text("Version ID")
-    source_ip = _text("Client's IP address")
+    bucket = _text_field("Bucket", widget=forms.TextInput({"list": "bucket-names"}))
+    key = _text_field("Key", "Of the object, or the prefix of a listing.", strip=False)
+    access_key_id = _text_field("Access key ID", "Also checks the key's state and its own policy.")
+    version_id = _text_field("Version ID")
+    source_ip = _text_field("Client's IP address")
     without_tls = forms.BooleanField(label="Sent without TLS", required=False)
-    headers = _text("Headers", "One on each line.", widget=_lines("x-amz-acl: private"))
-    conditions = _text(
-        "Values of condition keys", "One on each line.", widget=_lines("s3:TlsVersion=1.2")
+    headers = _text_field("Headers", "One on each line.", widget=_textarea("x-amz-acl: private"))
+    conditions = _text_field(
+        "Values of condition keys", "One on each line.", widget=_textarea("s3:TlsVersion=1.2")
     )
 
 
@@ -53,12 +53,14 @@ def check_access(request: HttpRequest) -> HttpResponse:
         values = dict(form.cleaned_data)
         is_secure = not values.pop("without_tls")
         try:
-            found = access_check.check(access_check.Attempt(**values, is_secure=is_secure))
+            found = access_check.explain_attempt(
+                access_check.Attempt(**values, is_secure=is_secure)
+            )
         except Rs3gwError as error:
             form.add_error(None, error.message)
         else:
             cited = found.statements or found.near_misses
-            context |= {"found": found, "cited": [(one, _indented(one)) for one in cited]}
+            context |= {"found": found, "cited": [(one, _indented_json(one)) for one in cited]}
     fields = list(form)
     context |= {
         "fields": fields[:4],
@@ -69,5 +71,5 @@ def check_access(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/access_check.html", context)
 
 
-def _indented(statement: CitedStatement) -> str:
+def _indented_json(statement: CitedStatement) -> str:
     return json.dumps(json.loads(statement.text), indent=2, ensure_ascii=False)

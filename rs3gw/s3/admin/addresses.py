@@ -14,19 +14,19 @@ from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 
-def address(page: str, **query: str | None) -> str:
+def admin_url(page: str, **query: str | None) -> str:
     """Return the URL of an admin page; parameters that are None or "" are left out."""
     return reverse(f"admin:{page}", query={name: text for name, text in query.items() if text})
 
 
-def asked_bucket(request: HttpRequest) -> Bucket:
+def requested_bucket(request: HttpRequest) -> Bucket:
     bucket = selectors.find_bucket(request.GET.get("bucket", ""))
     if bucket is None:
         raise Http404("There is no such bucket.")
     return bucket
 
 
-def asked_key(request: HttpRequest) -> str:
+def requested_key(request: HttpRequest) -> str:
     key = request.GET.get("key", "")
     try:
         check_key(key)

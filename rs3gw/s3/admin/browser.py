@@ -14,8 +14,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin import policy_warnings
-from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
-from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
+from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
 from rs3gw.s3.objects.presigned_links import can_sign
@@ -23,13 +23,13 @@ from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-ITEMS_A_PAGE = 100
+ITEMS_PER_PAGE = 100
 BUCKETS_SHOWN = 500
 
 
 @page("buckets/", "buckets")
 @require_safe
-def buckets(request: HttpRequest) -> HttpResponse:
+def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     regions = replication.regions_by_bucket()
     every = [(bucket, selectors.usage_of(bucket)) for bucket in selectors.list_measured_buckets()]
@@ -37,7 +37,7 @@ def buckets(request: HttpRequest) -> HttpResponse:
     find = request.GET.get("find", "")
     rows = [(one, usage, regions.get(one.name)) for one, usage in every if find in one.name]
     shown = rows[:BUCKETS_SHOWN]
-    marks = policy_warnings.marks_of_buckets(bucket for bucket, *_ in shown)
+    marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     context = {
         "title": "Buckets",
         "total": len(every),
@@ -56,40 +56,42 @@ def buckets(request: HttpRequest) -> HttpResponse:
 def browse(request: HttpRequest) -> HttpResponse:
     """Show one folder of a bucket."""
     require_permission(request, "storage.view_objectversion")
-    bucket = asked_bucket(request)
-    prefix, find = asked_prefix(request), request.GET.get("find", "")
+    bucket = requested_bucket(request)
+    prefix, find = requested_prefix(request), request.GET.get("find", "")
     has_deleted = bool(bucket.versioning) and "deleted" in request.GET
     after = request.GET.get("after", "")
     entries, groups, next_marker = _read_page(bucket, prefix + find, after, has_deleted=has_deleted)
     folder = {"bucket": bucket.name, "prefix": prefix}
     deleted = "1" if has_deleted else None
-    crumbs = crumbs_of(bucket, prefix)
+    crumbs = breadcrumbs(bucket, prefix)
     context = {
         "title": crumbs[-1].name or "Folder without a name",
         "bucket": bucket,
-        "prefix_code": code_of(prefix),
+        "prefix_code": encode_key(prefix),
         "keeps_versions": bucket.versioning == "Enabled",
         "can_sign": can_sign(bucket),
-        "owner_url": address("access-user", user=bucket.owner),
+        "owner_url": admin_url("access-user", user=bucket.owner),
         "find": find,
-        "here_url": address("browse", **folder),
+        "here_url": admin_url("browse", **folder),
         "crumbs": crumbs,
-        "folders": [folder_of(bucket, prefix, group) for group in groups],
-        "items": [item_of(bucket, entry, prefix=prefix) for entry in entries],
+        "folders": [folder_row(bucket, prefix, group) for group in groups],
+        "items": [object_row(bucket, entry, prefix=prefix) for entry in entries],
         "has_deleted": has_deleted,
         "has_marks": bucket.name in replication.regions_by_bucket(),
         "is_later_page": bool(after),
-        "first_url": address("browse", **folder, find=find, deleted=deleted),
-        "next_url": address("browse", **folder, find=find, deleted=deleted, after=next_marker),
+        "first_url": admin_url("browse", **folder, find=find, deleted=deleted),
+        "next_url": admin_url("browse", **folder, find=find, deleted=deleted, after=next_marker),
         "has_more": bool(next_marker),
-        "deleted_url": address("browse", **folder, find=find, deleted=None if has_deleted else "1"),
-        "folder_url": address("new-folder", **folder),
-        "restore_url": address("restore-bucket", **folder),
-        "history_url": address("bucket-history", **folder),
-        "empty_url": address("empty-bucket", **folder),
-        "delete_url": address("delete-objects", **folder),
-        "move_url": address("move-objects", **folder),
-        "zip_url": address("download-objects", **folder),
+        "deleted_url": admin_url(
+            "browse", **folder, find=find, deleted=None if has_deleted else "1"
+        ),
+        "folder_url": admin_url("new-folder", **folder),
+        "restore_url": admin_url("restore-bucket", **folder),
+        "history_url": admin_url("bucket-history", **folder),
+        "empty_url": admin_url("empty-bucket", **folder),
+        "delete_url": admin_url("delete-objects", **folder),
+        "move_url": admin_url("move-objects", **folder),
+        "zip_url": admin_url("download-objects", **folder),
         "jobs": CopyJob.objects.filter(bucket=bucket.name, kind__in=KINDS, state__in=OPEN_STATES),
         "quotas": [one for one in quota_checks.usage_of(bucket) if one.tone != "ok"],
         "size_max_bytes": settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
@@ -97,7 +99,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/browse.html", context)
 
 
-def asked_prefix(request: HttpRequest) -> str:
+def requested_prefix(request: HttpRequest) -> str:
     """Return the folder that a request names; the search form sends it percent-encoded."""
     code = request.GET.get("in")
     return request.GET.get("prefix", "") if code is None else unquote(code)
@@ -114,13 +116,17 @@ def _read_page(
             prefix=prefix,
             delimiter=DELIMITER,
             key_marker=after,
-            max_keys=ITEMS_A_PAGE,
+            max_keys=ITEMS_PER_PAGE,
         )
         newest = [entry for entry in versions.entries if entry.is_latest]
         next_marker = versions.next_key_marker if versions.is_truncated else ""
         return newest, versions.common_prefixes, next_marker
     keys = listing.list_keys(
-        bucket=bucket, prefix=prefix, delimiter=DELIMITER, start_after=after, max_keys=ITEMS_A_PAGE
+        bucket=bucket,
+        prefix=prefix,
+        delimiter=DELIMITER,
+        start_after=after,
+        max_keys=ITEMS_PER_PAGE,
     )
     return keys.entries, keys.common_prefixes, keys.next_start_after if keys.is_truncated else ""
 
@@ -129,11 +135,11 @@ def _read_page(
 @require_POST
 def new_folder(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")
-    bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
+    bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     name = request.POST.get("name", "").strip(DELIMITER)
     if not name:
         messages.error(request, "Enter a name for the folder.")
-        return HttpResponseRedirect(address("browse", bucket=bucket.name, prefix=prefix))
+        return HttpResponseRedirect(admin_url("browse", bucket=bucket.name, prefix=prefix))
     key = prefix + name + DELIMITER
     try:
         admin_actions.make_folder(bucket=bucket, key=key)
@@ -142,4 +148,4 @@ def new_folder(request: HttpRequest) -> HttpResponse:
     except Rs3gwError as error:
         is_there = error.code == "PreconditionFailed"
         messages.error(request, "This folder already exists." if is_there else error.message)
-    return HttpResponseRedirect(address("browse", bucket=bucket.name, prefix=key))
+    return HttpResponseRedirect(admin_url("browse", bucket=bucket.name, prefix=key))

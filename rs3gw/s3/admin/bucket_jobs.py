@@ -15,20 +15,20 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
-from rs3gw.s3.admin.rows import code_of, crumbs_of, folder_above
+from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.rows import breadcrumbs, encode_key, parent_folder
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.models import Bucket
 
 # More objects than this are moved by a job.
-MOVED_AT_ONCE_MAX = 100
+INLINE_MOVES_MAX = 100
 
 
-def asked_selection(request: HttpRequest) -> Selection:
+def requested_selection(request: HttpRequest) -> Selection:
     """Return the object that the URL names, or the rows that were selected in a folder."""
-    bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
+    bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     # Percent-encoded, because browsers change line ends in form fields.
     keys = [unquote(code) for name in ("object", "folder") for code in request.POST.getlist(name)]
     if "key" in request.GET:
@@ -39,22 +39,24 @@ def asked_selection(request: HttpRequest) -> Selection:
 
 
 def folder_context(bucket: Bucket, prefix: str) -> dict[str, Any]:
-    back_url = address("browse", bucket=bucket.name, prefix=prefix)
-    crumbs = crumbs_of(bucket, prefix)
+    back_url = admin_url("browse", bucket=bucket.name, prefix=prefix)
+    crumbs = breadcrumbs(bucket, prefix)
     return {"bucket": bucket, "prefix": prefix, "crumbs": crumbs, "back_url": back_url}
 
 
-def back_with_error(request: HttpRequest, chosen: Selection, problem: str = "") -> HttpResponse:
+def redirect_with_error(request: HttpRequest, chosen: Selection, problem: str = "") -> HttpResponse:
     messages.error(request, problem or "Select at least one object or folder.")
-    return HttpResponseRedirect(address("browse", bucket=chosen.bucket.name, prefix=chosen.prefix))
+    return HttpResponseRedirect(
+        admin_url("browse", bucket=chosen.bucket.name, prefix=chosen.prefix)
+    )
 
 
 def redirect_to_job(request: HttpRequest, job: CopyJob) -> HttpResponse:
     messages.success(request, "The job has started. It keeps running if you leave this page.")
-    return HttpResponseRedirect(address("bucket-job", name=job.name))
+    return HttpResponseRedirect(admin_url("bucket-job", name=job.name))
 
 
-def regions_that_delete_too(bucket: Bucket, *, of_versions: bool) -> list[str]:
+def regions_replicating_deletes(bucket: Bucket, *, of_versions: bool) -> list[str]:
     """Return the regions to which rules copy deletes of objects, or of single versions."""
     rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
     copying = [r for r in rules if (r.version_deletes if of_versions else r.delete_markers)]
@@ -67,14 +69,14 @@ def show_job(request: HttpRequest) -> HttpResponse:
     job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=bulk_jobs.KINDS)
     context = {"title": str(job), "job": job, "tone": JOB_TONES.get(JobState(job.state), "off")}
     if selectors.find_bucket(job.bucket):
-        context["back_url"] = address("browse", bucket=job.bucket, prefix=folder_above(job.key))
+        context["back_url"] = admin_url("browse", bucket=job.bucket, prefix=parent_folder(job.key))
     return respond(request, "s3/job.html", context, live=["job"])
 
 
 @page("buckets/empty/", "empty-bucket")
 def empty_bucket(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
-    bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
+    bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     deletes = "delete" in request.GET and not prefix
     if request.method == "POST" and not prefix and request.POST.get("name") != bucket.name:
         messages.error(request, f"Nothing was deleted. Type {bucket.name} to confirm.")
@@ -90,7 +92,7 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
         "noun": "version" if bucket.versioning else "object",
         "size_bytes": size_bytes,
         "deletes": deletes,
-        "regions": regions_that_delete_too(bucket, of_versions=bool(bucket.versioning)),
+        "regions": regions_replicating_deletes(bucket, of_versions=bool(bucket.versioning)),
     }
     return respond(request, "s3/empty.html", context | folder_context(bucket, prefix))
 
@@ -108,7 +110,7 @@ class RestoreForm(forms.Form):
 @page("buckets/restore/", "restore-bucket")
 def restore_bucket(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
-    bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
+    bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     form = RestoreForm(request.POST or None)
     context = {"title": "Restore objects", "form": form, **folder_context(bucket, prefix)}
     if form.is_valid():
@@ -118,7 +120,7 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
         try:
             if "count" not in request.POST:
                 return redirect_to_job(request, restoring.start(chosen, since=since, author=author))
-            context |= restoring.count(chosen, since)
+            context |= restoring.count_restorable(chosen, since)
         except Rs3gwError as error:
             form.add_error("moment", error.message)
     return respond(request, "s3/restore.html", context)
@@ -139,9 +141,9 @@ class MoveForm(forms.Form):
 @page("buckets/move/", "move-objects")
 def move_objects(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")
-    chosen = asked_selection(request)
+    chosen = requested_selection(request)
     if not chosen.names:
-        return back_with_error(request, chosen)
+        return redirect_with_error(request, chosen)
     name = chosen.names[0].rstrip("/")
     initial = {"name": name, "to_folder": chosen.prefix, "to_bucket": chosen.bucket.name}
     form = MoveForm(request.POST if "to_bucket" in request.POST else None, initial=initial)
@@ -150,7 +152,7 @@ def move_objects(request: HttpRequest) -> HttpResponse:
     count, size_bytes = chosen.count()
     if form.is_valid():
         try:
-            return _move(request, chosen, form.cleaned_data, count)
+            return _move_selection(request, chosen, form.cleaned_data, count)
         except Rs3gwError as error:
             form.add_error(None, error.message)
     context = {
@@ -158,13 +160,15 @@ def move_objects(request: HttpRequest) -> HttpResponse:
         "form": form,
         "count": count,
         "size_bytes": size_bytes,
-        "codes": [code_of(chosen.prefix + name) for name in chosen.names],
+        "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
         "regions": replication.regions_by_bucket().get(chosen.bucket.name),
     }
     return respond(request, "s3/move.html", context | folder_context(chosen.bucket, chosen.prefix))
 
 
-def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: int) -> HttpResponse:
+def _move_selection(
+    request: HttpRequest, chosen: Selection, to: dict[str, str], count: int
+) -> HttpResponse:
     bucket, target = chosen.bucket, selectors.get_bucket(to["to_bucket"])
     to_prefix = folder = to["to_folder"]
     if folder != chosen.prefix:
@@ -174,7 +178,7 @@ def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: in
         chosen = Selection(bucket, chosen.prefix + chosen.names[0], [] if is_folder else [""])
         to_prefix += to["name"].strip("/") + "/" * is_folder
     # In another bucket, the bytes may have to be encrypted.
-    if count > MOVED_AT_ONCE_MAX or target.pk != bucket.pk:
+    if count > INLINE_MOVES_MAX or target.pk != bucket.pk:
         author = request.user.get_username()
         return redirect_to_job(request, moving.start_move(chosen, target, to_prefix, author=author))
     moving.check_move(chosen, target, to_prefix)
@@ -185,14 +189,14 @@ def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: in
     for entry, key in moves:
         moving.move_object(bucket, entry, target, key, started_at=clock.utcnow())
     messages.success(request, f"Moved {len(moves)} object{'' if len(moves) == 1 else 's'}.")
-    return HttpResponseRedirect(address("browse", bucket=target.name, prefix=folder))
+    return HttpResponseRedirect(admin_url("browse", bucket=target.name, prefix=folder))
 
 
 @page("buckets/download/", "download-objects")
 def download_objects(request: HttpRequest) -> Any:
     require_permission(request, "storage.change_objectversion")
-    chosen = asked_selection(request)
+    chosen = requested_selection(request)
     try:
         return zip_response(chosen)
     except Rs3gwError as error:
-        return back_with_error(request, chosen, error.message)
+        return redirect_with_error(request, chosen, error.message)

@@ -10,31 +10,33 @@ from replication.log.errors import WriteIndeterminate
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin import bucket_jobs
-from rs3gw.s3.admin.addresses import address, require_permission
-from rs3gw.s3.admin.rows import code_of
+from rs3gw.s3.admin.addresses import admin_url, require_permission
+from rs3gw.s3.admin.rows import encode_key
 from rs3gw.s3.objects import admin_actions, moving
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 # More objects than this are deleted by a job.
-AT_ONCE_MAX = 100
-NAMED_MAX = 8
+INLINE_DELETES_MAX = 100
+KEYS_SHOWN_MAX = 8
 
 
 @page("buckets/delete-objects/", "delete-objects")
 def delete_objects(request: HttpRequest) -> HttpResponse:
     """Ask for confirmation, then delete objects and folders, or one version."""
     require_permission(request, "storage.change_objectversion")
-    chosen, key = bucket_jobs.asked_selection(request), request.GET.get("key", "")
+    chosen, key = bucket_jobs.requested_selection(request), request.GET.get("key", "")
     bucket, version_id = chosen.bucket, (key and request.GET.get("version_id")) or None
-    keys = [key] if key else [entry.key for entry in islice(chosen.entries(), AT_ONCE_MAX + 1)]
+    keys = (
+        [key] if key else [entry.key for entry in islice(chosen.entries(), INLINE_DELETES_MAX + 1)]
+    )
     if not chosen.names or not keys:
-        return bucket_jobs.back_with_error(request, chosen)
+        return bucket_jobs.redirect_with_error(request, chosen)
     context = bucket_jobs.folder_context(bucket, chosen.prefix)
     if version_id:
-        context["back_url"] = address("object", bucket=bucket.name, key=key)
-    if "confirmed" in request.POST and len(keys) <= AT_ONCE_MAX:
-        _delete(request, bucket, keys, version_id)
+        context["back_url"] = admin_url("object", bucket=bucket.name, key=key)
+    if "confirmed" in request.POST and len(keys) <= INLINE_DELETES_MAX:
+        _delete_keys(request, bucket, keys, version_id)
         return HttpResponseRedirect(context["back_url"])
     if "confirmed" in request.POST:
         with errors_as_messages(request):
@@ -46,17 +48,19 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
         "title": "Delete this version?" if version_id else "Delete?",
         "version_id": version_id,
         "count": count,
-        "named": keys[:NAMED_MAX],
-        "unnamed_count": max(0, count - NAMED_MAX),
-        "codes": [code_of(chosen.prefix + name) for name in chosen.names],
+        "named": keys[:KEYS_SHOWN_MAX],
+        "unnamed_count": max(0, count - KEYS_SHOWN_MAX),
+        "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
         "keeps_versions": bucket.versioning == "Enabled" and not version_id,
         "is_marker": version and version.is_delete_marker,
-        "regions": bucket_jobs.regions_that_delete_too(bucket, of_versions=bool(version_id)),
+        "regions": bucket_jobs.regions_replicating_deletes(bucket, of_versions=bool(version_id)),
     }
     return respond(request, "s3/delete.html", context)
 
 
-def _delete(request: HttpRequest, bucket: Bucket, keys: list[str], version_id: str | None) -> None:
+def _delete_keys(
+    request: HttpRequest, bucket: Bucket, keys: list[str], version_id: str | None
+) -> None:
     problems: Counter[str] = Counter()
     for key in keys:
         try:

@@ -106,7 +106,7 @@ class NewUserForm(_UserForm):
 
 
 class ChangeUserForm(_UserForm, QuotaForm):
-    """Changes a user. `form_for` adds a field for each of its policies."""
+    """Changes a user. `user_form_class` adds a field for each of its policies."""
 
     groups = names_field(S3Group.objects.all(), "Groups")
     attached_policies = names_field(S3Policy.objects.all(), "Named policies")
@@ -196,7 +196,7 @@ class UserWithKeyForm(GrantForm):
     field_order = ("display_name", "user_id", "account", "may", "bucket")
 
 
-def form_for(user: S3User) -> type[ChangeUserForm]:
+def user_form_class(user: S3User) -> type[ChangeUserForm]:
     """Return the form of one user, with a text area for each of its policies."""
     areas = {
         f"{POLICY_PREFIX}{name}": forms.CharField(

@@ -41,17 +41,17 @@ class ReplicationGrantForm(forms.ModelForm):  # type: ignore[type-arg]
         super().__init__(*args, **kwargs)
         if "account" in self.fields:
             accounts = S3User.objects.filter(account_id=F("user_id")).exclude(user_id=ROOT)
-            self.fields["account"] = _choice(
+            self.fields["account"] = _choice_field(
                 list(accounts.values_list("user_id", flat=True)),
                 "It may name the region in PutBucketReplication. The account root needs no grant.",
             )
-            self.fields["region"] = _choice(
+            self.fields["region"] = _choice_field(
                 services.usable_regions(ROOT),
                 "A paired region decides itself which of its buckets the account may use.",
             )
 
 
-def _choice(names: list[str], help_text: str) -> forms.ChoiceField:
+def _choice_field(names: list[str], help_text: str) -> forms.ChoiceField:
     choices = [("", "Choose …"), *((name, name) for name in names)]
     return forms.ChoiceField(choices=choices, help_text=help_text)
 

@@ -12,7 +12,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin import policy_warnings
-from rs3gw.s3.admin.addresses import address
+from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import PolicyField
 from rs3gw.s3.core.policies.review import review
 from rs3gw.s3.models import AccessKey, S3User
@@ -24,7 +24,7 @@ def show_secret(request: HttpRequest, key: AccessKey, secret: str, more: str = "
         "title": "New access key",
         "intro": f"{intro} {more}",
         "values": [("Access key ID", key.access_key_id), ("Secret access key", secret)],
-        "continue_url": address("access-user", user=key.owner),
+        "continue_url": admin_url("access-user", user=key.owner),
     }
     return secret_page(request, admin.site, context)
 
@@ -66,10 +66,10 @@ class AccessKeyAdmin(ServiceModelAdmin):
     @admin.display(description="State", ordering="is_enabled")
     def status(self, key: AccessKey) -> SafeString:
         state = badge("Enabled", "ok") if key.is_enabled else badge("Disabled", "bad")
-        return format_html("{} {}", state, policy_warnings.mark([review(key.policy)]))
+        return format_html("{} {}", state, policy_warnings.warning_badge([review(key.policy)]))
 
     def warnings(self, key: AccessKey) -> SafeString:
-        return policy_warnings.notices(review(key.policy))
+        return policy_warnings.warning_notices(review(key.policy))
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         return self.get_readonly_fields(request, obj) or ["name", "user", "policy"]

@@ -9,8 +9,15 @@ from replication.log.errors import WriteIndeterminate
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3.admin.addresses import address, asked_bucket, asked_key, require_permission
-from rs3gw.s3.admin.rows import Item, crumbs_of, download_url, folder_above, item_of, marks_of
+from rs3gw.s3.admin.addresses import admin_url, requested_bucket, requested_key, require_permission
+from rs3gw.s3.admin.rows import (
+    ObjectRow,
+    breadcrumbs,
+    download_url,
+    object_row,
+    parent_folder,
+    replication_badges,
+)
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
@@ -27,16 +34,18 @@ LIFETIMES = ((3600, "1 hour"), (86_400, "1 day"), (604_800, "7 days"))
 
 @page("buckets/object/", "object")
 def show_object(request: HttpRequest) -> HttpResponse:
-    bucket, key = asked_bucket(request), asked_key(request)
+    bucket, key = requested_bucket(request), requested_key(request)
     version_id = request.GET.get("version_id") or None
     require_permission(request, "storage.view_objectversion")
     if request.method != "POST":
-        return _show(request, bucket, key, version_id)
+        return _render_object(request, bucket, key, version_id)
     require_permission(request, "storage.change_objectversion")
     action = request.POST.get("action")
     try:
         if action == "share":
-            return _show(request, bucket, key, version_id, _link(request, bucket, key, version_id))
+            return _render_object(
+                request, bucket, key, version_id, _presigned_link(request, bucket, key, version_id)
+            )
         if action == "tags":
             _set_tags(request, bucket, key, version_id)
             messages.success(request, "Saved the tags.")
@@ -57,23 +66,23 @@ def _set_tags(request: HttpRequest, bucket: Bucket, key: str, version_id: str | 
     entry = admin_actions.get_version(bucket, key, version_id)
     names, values = request.POST.getlist("name"), request.POST.getlist("value")
     # Browsers remove line ends from a text field, so unchanged tags are recognised without them.
-    stored = {_one_line(name): (name, value) for name, value in entry.headers.tags.items()}
+    stored = {_strip_newlines(name): (name, value) for name, value in entry.headers.tags.items()}
     tags = {}
     for sent_name, sent_value in zip(names, values, strict=False):
         name, value = stored.get(sent_name, (sent_name, sent_value))
         if name:
-            tags[name] = value if sent_value == _one_line(value) else sent_value
+            tags[name] = value if sent_value == _strip_newlines(value) else sent_value
     admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, tags=tags)
 
 
-def _one_line(text: str) -> str:
+def _strip_newlines(text: str) -> str:
     return text.replace("\r", "").replace("\n", "")
 
 
-def _link(request: HttpRequest, bucket: Bucket, key: str, version_id: str | None) -> Link:
+def _presigned_link(request: HttpRequest, bucket: Bucket, key: str, version_id: str | None) -> Link:
     lifetimes = {str(seconds): seconds for seconds, _ in LIFETIMES}
     seconds = lifetimes.get(request.POST.get("lifetime", ""), LIFETIMES[0][0])
-    query = {"response-content-disposition": admin_actions.attachment(key)}
+    query = {"response-content-disposition": admin_actions.content_disposition(key)}
     if version_id:
         query["versionId"] = version_id
     endpoint = settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1]
@@ -82,29 +91,31 @@ def _link(request: HttpRequest, bucket: Bucket, key: str, version_id: str | None
     )
 
 
-def _show(
+def _render_object(
     request: HttpRequest, bucket: Bucket, key: str, version_id: str | None, link: Link | None = None
 ) -> HttpResponse:
     entry = selectors.find_version(bucket, key, version_id)
-    versions, folder = _versions(bucket, key), folder_above(key)
+    versions, folder = _version_rows(bucket, key), parent_folder(key)
     if entry is None and not versions:
         messages.error(request, NoSuchKey.default_message)
-        return HttpResponseRedirect(address("browse", bucket=bucket.name, prefix=folder))
+        return HttpResponseRedirect(admin_url("browse", bucket=bucket.name, prefix=folder))
     context = {
         "title": key[len(folder) :],
         "bucket": bucket,
         "key": key,
         "version_id": version_id,
-        "crumbs": crumbs_of(bucket, folder),
+        "crumbs": breadcrumbs(bucket, folder),
         "entry": entry,
         "versions": versions,
         "link": link,
         "trace_url": trace_url(bucket.name, key, version_id or ""),
         "lifetimes": LIFETIMES,
-        "move_url": address("move-objects", bucket=bucket.name, key=key),
-        "whole_url": address("object", bucket=bucket.name, key=key),
-        "delete_url": address("delete-objects", bucket=bucket.name, key=key, version_id=version_id),
-        **(_details(bucket, entry) if entry is not None else {}),
+        "move_url": admin_url("move-objects", bucket=bucket.name, key=key),
+        "whole_url": admin_url("object", bucket=bucket.name, key=key),
+        "delete_url": admin_url(
+            "delete-objects", bucket=bucket.name, key=key, version_id=version_id
+        ),
+        **(_details_context(bucket, entry) if entry is not None else {}),
     }
     if entry is not None and request.user.has_perm("storage.change_objectversion"):
         context["preview"] = preview_of(entry)
@@ -114,19 +125,19 @@ def _show(
     return response
 
 
-def _versions(bucket: Bucket, key: str) -> list[Item]:
+def _version_rows(bucket: Bucket, key: str) -> list[ObjectRow]:
     entries = listing.list_versions(bucket=bucket, prefix=key, max_keys=VERSIONS_SHOWN).entries
-    return [item_of(bucket, entry, is_version=True) for entry in entries if entry.key == key]
+    return [object_row(bucket, entry, is_version=True) for entry in entries if entry.key == key]
 
 
-def _details(bucket: Bucket, entry: Entry) -> dict[str, object]:
+def _details_context(bucket: Bucket, entry: Entry) -> dict[str, object]:
     bodies = entry.bodies()[:HOLDERS_OF_PARTS_MAX]
     headers = entry.headers
     return {
         "download_url": download_url(bucket, entry.key, entry.version_id),
         "needs_client_key": headers.encryption.get("alg") == CUSTOMER_KIND,
         "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
-        "marks": marks_of(bucket, entry),
+        "marks": replication_badges(bucket, entry),
         "tags": sorted(headers.tags.items()),
         "free_tags": range(min(2, admin_actions.OBJECT_TAGS_MAX - len(headers.tags))),
         "metadata": sorted(headers.metadata.items()),

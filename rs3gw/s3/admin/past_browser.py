@@ -13,10 +13,17 @@ from replication.regions.delete_guard import delete_counts
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3.admin.addresses import address, require_permission
-from rs3gw.s3.admin.browser import ITEMS_A_PAGE, asked_prefix
-from rs3gw.s3.admin.bucket_jobs import asked_selection, folder_context, redirect_to_job
-from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, folders_to, item_of
+from rs3gw.s3.admin.addresses import admin_url, require_permission
+from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
+from rs3gw.s3.admin.bucket_jobs import folder_context, redirect_to_job, requested_selection
+from rs3gw.s3.admin.rows import (
+    DELIMITER,
+    ancestor_prefixes,
+    breadcrumbs,
+    encode_key,
+    folder_row,
+    object_row,
+)
 from rs3gw.s3.objects import restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.s3.setting_handlers import handlers
@@ -33,17 +40,19 @@ class MomentForm(forms.Form):
 
 
 @page("buckets/history/", "bucket-history")
-def show(request: HttpRequest) -> Any:
+def show_history(request: HttpRequest) -> Any:
     require_permission(request, "storage.view_objectversion")
-    chosen = asked_selection(request)
-    bucket, prefix = chosen.bucket, asked_prefix(request)
+    chosen = requested_selection(request)
+    bucket, prefix = chosen.bucket, requested_prefix(request)
     form = MomentForm(request.GET if "at" in request.GET else None)
     context = {
         **folder_context(bucket, prefix),
         "title": f"History of {bucket.name}",
         "form": form,
-        "prefix_code": code_of(prefix),
-        "lines": {name: handlers.of(name).summary(bucket) for name in ("history", "object_lock")},
+        "prefix_code": encode_key(prefix),
+        "lines": {
+            name: handlers.get_handler(name).summary(bucket) for name in ("history", "object_lock")
+        },
         "guard": delete_counts.limits_of(bucket),
         "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
     }
@@ -66,7 +75,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
         prefix=prefix,
         delimiter=DELIMITER,
         start_after=after,
-        max_keys=ITEMS_A_PAGE,
+        max_keys=ITEMS_PER_PAGE,
         as_of=moment,
     )
     now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
@@ -74,19 +83,22 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
 
     def url(prefix: str, after: str = "") -> str:
         at = f"{moment:%F %T}"
-        return address("bucket-history", bucket=bucket.name, prefix=prefix, at=at, after=after)
+        return admin_url("bucket-history", bucket=bucket.name, prefix=prefix, at=at, after=after)
 
-    crumbs = zip(crumbs_of(bucket, prefix), folders_to(prefix), strict=True)
+    crumbs = zip(breadcrumbs(bucket, prefix), ancestor_prefixes(prefix), strict=True)
     return {
         "moment": moment,
         "s3_name": past_name(bucket.name, moment),
         "is_complete": since is not None and since <= moment,
         "crumbs": [replace(crumb, url=url(path)) for crumb, path in crumbs],
         "folders": [
-            replace(folder_of(bucket, prefix, one), url=url(one)) for one in keys.common_prefixes
+            replace(folder_row(bucket, prefix, one), url=url(one)) for one in keys.common_prefixes
         ],
         "items": [
-            (item_of(bucket, one, prefix=prefix, is_version=True), *_state(one, now.get(one.key)))
+            (
+                object_row(bucket, one, prefix=prefix, is_version=True),
+                *_change_badge(one, now.get(one.key)),
+            )
             for one in keys.entries
         ],
         "here_url": url(prefix),
@@ -94,11 +106,11 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
     }
 
 
-def _state(then: Entry, now: Entry | None) -> tuple[str, str]:
+def _change_badge(then: Entry, now: Entry | None) -> tuple[str, str]:
     """Return how an object has changed since, and the tone of its badge."""
     if now is None or now.is_delete_marker or now.is_tombstone:
         return "Deleted", "bad"
-    return ("Unchanged", "off") if restoring.is_same(then, now) else ("Changed", "warn")
+    return ("Unchanged", "off") if restoring.has_same_content(then, now) else ("Changed", "warn")
 
 
 def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
@@ -117,9 +129,9 @@ def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
         return HttpResponseRedirect(request.get_full_path())
     context = {
         **folder_context(chosen.bucket, chosen.prefix),
-        **restoring.count(chosen),
+        **restoring.count_restorable(chosen),
         "title": "Restore these objects?",
         "chosen": chosen,
-        "codes": [code_of(chosen.prefix + name) for name in chosen.names],
+        "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
     }
     return respond(request, "s3/history_restore.html", context)

@@ -14,7 +14,7 @@ from rs3gw.s3.accounts import groups_and_policies
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.forms import PolicyField, names_field
 from rs3gw.s3.core.policies.review import review
-from rs3gw.s3.core.policies.templates import describe, policy_text, summarize
+from rs3gw.s3.core.policies.templates import describe_template_policy, policy_text, summarize
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
 
@@ -68,19 +68,21 @@ class S3PolicyAdmin(_NamedAdmin):
         return [name, *(["warnings"] if obj and review(obj.document).warnings else []), *others]
 
     def warnings(self, policy: S3Policy) -> SafeString:
-        return policy_warnings.notices(review(policy.document))
+        return policy_warnings.warning_notices(review(policy.document))
 
     @admin.display(description="Permissions")
     def allows(self, policy: S3Policy) -> str:
-        summary = describe(policy.document) or long_text(summarize(policy.document))
-        return format_html("{} {}", policy_warnings.mark([review(policy.document)]), summary)
+        summary = describe_template_policy(policy.document) or long_text(summarize(policy.document))
+        return format_html(
+            "{} {}", policy_warnings.warning_badge([review(policy.document)]), summary
+        )
 
     @admin.display(description="JSON")
     def text(self, policy: S3Policy) -> SafeString:
         return format_html('<pre class="json">{}</pre>', policy.document)
 
     def attached_to(self, policy: S3Policy) -> str:
-        return ", ".join(groups_and_policies.holders_of(policy.name)) or "no user or group"
+        return ", ".join(groups_and_policies.attachments_of(policy.name)) or "no user or group"
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()

@@ -13,7 +13,7 @@ from rs3gw.s3.core.policies.review import Review, review
 from rs3gw.storage.models import Bucket
 
 
-def mark(reviews: Iterable[Review]) -> SafeString:
+def warning_badge(reviews: Iterable[Review]) -> SafeString:
     """Return one badge for a row's policies; nothing if they have no warning."""
     found = [one for one in reviews if one.warnings]
     if any(one.never_matches for one in found):
@@ -21,20 +21,20 @@ def mark(reviews: Iterable[Review]) -> SafeString:
     return badge("Policy warning", "warn") if found else SafeString()
 
 
-def of_bucket(bucket: Bucket) -> Review:
-    return review(bucket_settings.of(bucket).texts.get("policy", ""), bucket=bucket.name)
+def review_bucket_policy(bucket: Bucket) -> Review:
+    return review(bucket_settings.for_bucket(bucket).texts.get("policy", ""), bucket=bucket.name)
 
 
-def marks_of_buckets(buckets: Iterable[Bucket]) -> dict[str, SafeString]:
+def badges_by_bucket(buckets: Iterable[Bucket]) -> dict[str, SafeString]:
     """Return badges by the names of buckets; only those with warnings have their settings read."""
     by_scope = {setting_scope(bucket): bucket for bucket in buckets}
     rows = Register.objects.filter(scope__in=by_scope, name="policy", is_deleted=False)
     return {
-        by_scope[scope].name: mark([of_bucket(by_scope[scope])])
+        by_scope[scope].name: warning_badge([review_bucket_policy(by_scope[scope])])
         for scope, value in rows.values_list("scope", "value")
         if value and review(value["text"], bucket=by_scope[scope].name).warnings
     }
 
 
-def notices(found: Review) -> SafeString:
+def warning_notices(found: Review) -> SafeString:
     return format_html_join("", '<div class="notice policy-warning">{}</div>', zip(found.warnings))

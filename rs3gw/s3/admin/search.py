@@ -6,7 +6,7 @@ from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.s3.accounts.access_keys import find_key
 from rs3gw.s3.accounts.users import list_users
-from rs3gw.s3.admin.addresses import address
+from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.core.name_checks import KEY_BYTES_MAX
 from rs3gw.storage import listing, selectors
 
@@ -14,13 +14,13 @@ SCHEME = "s3://"
 
 
 @finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10)
-def buckets(text: str) -> Iterator[Hit]:
+def search_buckets(text: str) -> Iterator[Hit]:
     for bucket in selectors.buckets_named(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX):
-        yield Hit(title=bucket.name, url=address("browse", bucket=bucket.name))
+        yield Hit(title=bucket.name, url=admin_url("browse", bucket=bucket.name))
 
 
 @finder("Objects", icon="object", right="storage.view_objectversion", rank=20)
-def objects(text: str) -> Iterator[Hit]:
+def search_objects(text: str) -> Iterator[Hit]:
     """Find objects by `bucket/prefix`; offer to trace a key that does not exist."""
     name, slash, prefix = text.removeprefix(SCHEME).partition("/")
     bucket = selectors.find_bucket(name) if slash and prefix else None
@@ -31,7 +31,7 @@ def objects(text: str) -> Iterator[Hit]:
     for key in keys:
         yield Hit(
             title=f"{name}/{key}",
-            url=address("object", bucket=name, key=key),
+            url=admin_url("object", bucket=name, key=key),
             more=("Trace", trace_url(name, key)),
         )
     if prefix not in keys:
@@ -42,7 +42,7 @@ def objects(text: str) -> Iterator[Hit]:
 
 
 @finder("Users and access keys", icon="key", right="s3.view_s3user", rank=60)
-def users(text: str) -> Iterator[Hit]:
+def search_users(text: str) -> Iterator[Hit]:
     """Find users by name, id, e-mail address or access key."""
     summaries, _ = list_users(find=text, limit=HITS_MAX)
     is_key = find_key(text) is not None
@@ -50,6 +50,6 @@ def users(text: str) -> Iterator[Hit]:
         user = summary.user
         yield Hit(
             title=user.display_name or user.user_id,
-            url=address("access-user", user=user.user_id),
+            url=admin_url("access-user", user=user.user_id),
             note=f"has the key {text}" if is_key else user.user_id,
         )

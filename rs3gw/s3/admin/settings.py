@@ -17,8 +17,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
-from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
-from rs3gw.s3.admin.rows import crumbs_of
+from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.run import run_now
@@ -27,15 +27,15 @@ from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded
 from rs3gw.s3.setting_handlers.form_base import DocumentForm, RuleForm, SettingForm
 from rs3gw.s3.setting_handlers.handler_base import SettingHandler, Tab
-from rs3gw.s3.setting_handlers.public_access_block_setting import is_open_to_all
+from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
 from rs3gw.storage.models import Bucket
 
 
 def _tab_url(bucket: Bucket, tab: Tab) -> str:
-    return f"{address('bucket-settings', bucket=bucket.name)}#tab-{tab.lower()}"
+    return f"{admin_url('bucket-settings', bucket=bucket.name)}#tab-{tab.lower()}"
 
 
-def _row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
+def _setting_row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
     return {
         "name": handler.name,
         "title": handler.title,
@@ -43,25 +43,25 @@ def _row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
         "lines": handler.summary(bucket),
         "warnings": handler.warnings(bucket),
         "has_rules": handler.form is not None and issubclass(handler.form, RuleForm),
-        "url": address("bucket-setting", bucket=bucket.name, name=handler.name),
+        "url": admin_url("bucket-setting", bucket=bucket.name, name=handler.name),
     }
 
 
 @page("buckets/settings/", "bucket-settings")
 @require_safe
-def show(request: HttpRequest) -> HttpResponse:
+def show_settings(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
-    bucket = asked_bucket(request)
+    bucket = requested_bucket(request)
     rows: dict[str, list[dict[str, Any]]] = {tab.lower(): [] for tab in Tab}
     for handler in handlers.EDITABLE.values():
-        rows[handler.tab.lower()].append(_row(handler, bucket))
+        rows[handler.tab.lower()].append(_setting_row(handler, bucket))
     context = {
         "title": bucket.name,
         "bucket": bucket,
-        "crumbs": crumbs_of(bucket, ""),
+        "crumbs": breadcrumbs(bucket, ""),
         "rows": rows,
         "quotas": quota_checks.usage_of(bucket),
-        "is_public": is_open_to_all(bucket),
+        "is_public": is_bucket_public(bucket),
         "is_degraded": is_degraded(bucket),
         # These two are slow, so they are computed on request only.
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
@@ -72,31 +72,33 @@ def show(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/settings.html", context)
 
 
-def _form(request: HttpRequest, data: QueryDict | None) -> tuple[SettingHandler, SettingForm]:
+def _handler_and_form(
+    request: HttpRequest, data: QueryDict | None
+) -> tuple[SettingHandler, SettingForm]:
     require_permission(request, "storage.view_bucket")
     handler = handlers.EDITABLE.get(request.GET.get("name", ""))
     if handler is None or handler.form is None:
         raise Http404("A bucket has no such setting.")
-    bucket, kind = asked_bucket(request), handler.form
-    if "text" in request.GET and _offers_document(handler, kind):
+    bucket, kind = requested_bucket(request), handler.form
+    if "text" in request.GET and _has_raw_editor(handler, kind):
         kind = DocumentForm
     index = parse_count(request.GET.get("rule", ""))
     return handler, kind(data, bucket, handler.read(bucket), index)
 
 
-def _offers_document(handler: SettingHandler, kind: type[SettingForm]) -> bool:
+def _has_raw_editor(handler: SettingHandler, kind: type[SettingForm]) -> bool:
     """Return whether the S3 document of a setting can be edited instead of a form's fields."""
     return handler.setting.s3 is not None and not issubclass(kind, DocumentForm)
 
 
 @page("buckets/setting/", "bucket-setting")
-def change(request: HttpRequest) -> HttpResponse:
-    handler, form = _form(request, request.POST if request.method == "POST" else None)
+def change_setting(request: HttpRequest) -> HttpResponse:
+    handler, form = _handler_and_form(request, request.POST if request.method == "POST" else None)
     bucket = form.bucket
     back_url = _tab_url(bucket, handler.tab)
     seen = hashlib.sha256(handler.stored_text(bucket).encode()).hexdigest()
     is_stale = request.POST.get("seen", seen) != seen
-    if form.is_bound and _save(request, handler, form, is_stale=is_stale):
+    if form.is_bound and _save_form(request, handler, form, is_stale=is_stale):
         return HttpResponseRedirect(back_url)
     templates = BUCKET_TEMPLATES if handler.name == "policy" else {}
     if (template := request.GET.get("template", "")) in templates:
@@ -108,17 +110,17 @@ def change(request: HttpRequest) -> HttpResponse:
         "meaning": handler.meaning,
         "has_preview": handler.has_preview,
         "form": form,
-        "crumbs": crumbs_of(bucket, ""),
+        "crumbs": breadcrumbs(bucket, ""),
         # The URL names a rule by its position, which another rule may have taken by now.
         "seen": seen if form.index is None else request.POST.get("seen", seen),
         "templates": list(templates),
-        "has_text": _offers_document(handler, type(form)),
+        "has_text": _has_raw_editor(handler, type(form)),
         "back_url": back_url,
     }
     return respond(request, "s3/setting.html", context)
 
 
-def _save(
+def _save_form(
     request: HttpRequest, handler: SettingHandler, form: SettingForm, *, is_stale: bool
 ) -> bool:
     require_permission(request, "storage.change_bucket")
@@ -148,7 +150,7 @@ def _save(
 @require_POST
 def run_lifecycle(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
-    bucket, after = asked_bucket(request), request.POST.get("after", "")
+    bucket, after = requested_bucket(request), request.POST.get("after", "")
     try:
         done = run_now(bucket, after=after)
     except Rs3gwError as error:
@@ -163,18 +165,20 @@ def run_lifecycle(request: HttpRequest) -> HttpResponse:
             messages.success(request, text)
         else:
             messages.warning(request, f"{text} More is left: run the rules again to continue.")
-    back_url = address("bucket-settings", bucket=bucket.name, due="1", after=after)
+    back_url = admin_url("bucket-settings", bucket=bucket.name, due="1", after=after)
     return HttpResponseRedirect(back_url)
 
 
 @page("buckets/setting/preview/", "bucket-setting-preview")
 @require_POST
 def show_effects(request: HttpRequest) -> HttpResponse:
-    handler, form = _form(request, request.POST)
-    return render(request, "s3/_effects.html", {"bucket": form.bucket, **_effects(handler, form)})
+    handler, form = _handler_and_form(request, request.POST)
+    return render(
+        request, "s3/_effects.html", {"bucket": form.bucket, **_preview_context(handler, form)}
+    )
 
 
-def _effects(handler: SettingHandler, form: SettingForm) -> dict[str, Any]:
+def _preview_context(handler: SettingHandler, form: SettingForm) -> dict[str, Any]:
     """Return what saving a form would do, or why it would fail."""
     if not form.is_valid():
         return {"problems": [text for texts in form.errors.values() for text in texts]}

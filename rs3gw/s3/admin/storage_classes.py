@@ -13,11 +13,11 @@ from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.s3.tiers import classes, job
 
-NEW_FIELDS = (*classes.PLACE, "endpoint_class")
+NEW_FIELDS = (*classes.LOCATION_FIELDS, "endpoint_class")
 COST = ("stored", "moved", "read_back", "freed")
 
 
-def _cost(tier: Any) -> Any:
+def _cached_cost(tier: Any) -> Any:
     """Return the cost of a class; the other nodes are asked only once for all columns."""
     if not hasattr(tier, "cost"):
         tier.cost = classes.cost(tier)
@@ -27,7 +27,7 @@ def _cost(tier: Any) -> Any:
 def _bytes_column(field: str, title: str) -> Any:
     @admin.display(description=title)
     def column(_: object, tier: StorageClass) -> str:
-        return format_bytes(getattr(_cost(tier), field))
+        return format_bytes(getattr(_cached_cost(tier), field))
 
     return column
 
@@ -67,12 +67,12 @@ class StorageClassAdmin(ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
             return list(NEW_FIELDS)
-        is_restored = obj.problem == job.RESTORED and self.has_change_permission(request)
+        is_restored = obj.problem == job.RESTORED_MESSAGE and self.has_change_permission(request)
         editable = ["is_confirmed"] if is_restored else ["endpoint_class", "brings_back"]
         return [*self.get_readonly_fields(request, obj), *editable]
 
     def state(self, tier: StorageClass) -> str:
-        if problems := " ".join(_cost(tier).problems):
+        if problems := " ".join(_cached_cost(tier).problems):
             return format_html("{} {}", badge("Problem", "warn"), long_text(problems, 400))
         if classes.ENDPOINTS.filter(name=tier.endpoint, is_enabled=False).exists():
             return badge("Endpoint paused", "off")

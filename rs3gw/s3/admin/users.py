@@ -12,8 +12,8 @@ from django.utils.safestring import SafeString
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, table
 from rs3gw.common.web.pages import errors_as_messages
 from rs3gw.s3.accounts import users
-from rs3gw.s3.admin.addresses import address
-from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, form_for
+from rs3gw.s3.admin.addresses import admin_url
+from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, user_form_class
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.quota_fields import QUOTA_FIELDS
 
@@ -44,9 +44,9 @@ class S3UserAdmin(ServiceModelAdmin):
         count = user.key_count  # type: ignore[attr-defined]
         return format_html(
             '<a href="{}">{}</a> <a href="{}">New key</a>',
-            address("s3_accesskey_changelist", owner__exact=user.user_id),
+            admin_url("s3_accesskey_changelist", owner__exact=user.user_id),
             "1 key" if count == 1 else f"{count} keys",
-            address("s3_accesskey_add", user=user.user_id),
+            admin_url("s3_accesskey_add", user=user.user_id),
         )
 
     @admin.display(description="State", ordering="is_enabled")
@@ -65,7 +65,7 @@ class S3UserAdmin(ServiceModelAdmin):
         **kwargs: Any,
     ) -> Any:
         if obj is not None and self.has_change_permission(request, obj):
-            kwargs["form"] = form_for(obj)
+            kwargs["form"] = user_form_class(obj)
         return super().get_form(request, obj, change=change, **kwargs)
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
@@ -110,7 +110,7 @@ class S3UserAdmin(ServiceModelAdmin):
                 users.delete_user_policy(obj, name, author=author)
 
     def response_post_save_change(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
-        return HttpResponseRedirect(address("access-user", user=obj.user_id))
+        return HttpResponseRedirect(admin_url("access-user", user=obj.user_id))
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         users.delete_user(obj, author=request.user.get_username())

@@ -10,7 +10,7 @@ from rs3gw.s3 import access_check
 from rs3gw.s3.core.policies.explanation import CitedStatement, Explanation
 
 
-def _text(help_text: str) -> serializers.CharField:
+def _text_field(help_text: str) -> serializers.CharField:
     return serializers.CharField(
         default="", allow_blank=True, trim_whitespace=False, max_length=4096, help_text=help_text
     )
@@ -20,15 +20,17 @@ class AttemptSerializer(Serializer):
     """An S3 request. Without a user and an access key, it is anonymous."""
 
     action = serializers.CharField(max_length=100, help_text="Such as s3:GetObject.")
-    bucket = _text("Not needed for s3:ListAllMyBuckets.")
-    key = _text("Of the object, or the prefix of a listing.")
-    user = _text("The ID of an account or user.")
-    access_key_id = _text("Also checks the key's state and its own policy.")
-    version_id = _text("The version that the request names.")
-    source_ip = _text("The client's address.")
+    bucket = _text_field("Not needed for s3:ListAllMyBuckets.")
+    key = _text_field("Of the object, or the prefix of a listing.")
+    user = _text_field("The ID of an account or user.")
+    access_key_id = _text_field("Also checks the key's state and its own policy.")
+    version_id = _text_field("The version that the request names.")
+    source_ip = _text_field("The client's address.")
     is_secure = serializers.BooleanField(default=True, help_text="Whether the client uses TLS.")
-    headers = _text("One on each line, such as `x-amz-acl: private`.")
-    conditions = _text("Values of condition keys, one on each line, such as `s3:TlsVersion=1.2`.")
+    headers = _text_field("One on each line, such as `x-amz-acl: private`.")
+    conditions = _text_field(
+        "Values of condition keys, one on each line, such as `s3:TlsVersion=1.2`."
+    )
 
 
 serializer_of(
@@ -54,4 +56,4 @@ class AccessCheckView(APIView):
         """Return whether an S3 request would be allowed, and why. It is not carried out."""
         # A query that leaves a boolean out is no form with an unticked box.
         data["is_secure"] |= "is_secure" not in request.query_params
-        return access_check.check(access_check.Attempt(**data))
+        return access_check.explain_attempt(access_check.Attempt(**data))

@@ -104,20 +104,20 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
         is_enabled, ends_at = data.pop("is_enabled"), data.pop("ends_at", None)
         key, secret = access_keys.create_access_key(**data, author=author)
         if ends_at is not None:
-            access_keys.end_access_key(key, ends_at, author=author)
+            access_keys.set_access_key_expiry(key, ends_at, author=author)
         if not is_enabled:
             access_keys.disable_access_key(key, author=author)
         key.refresh_from_db()
-        return _with_secret(key, secret)
+        return _response_with_secret(key, secret)
 
     @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
     def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:
         """Disable a key, enable it again, limit it, or say when it ends."""
         key, author = self.get_object(), author_of(request)
         if "policy" in data:
-            access_keys.limit_access_key(key, data["policy"], author=author)
+            access_keys.set_access_key_policy(key, data["policy"], author=author)
         if "ends_at" in data:
-            access_keys.end_access_key(key, data["ends_at"], author=author)
+            access_keys.set_access_key_expiry(key, data["ends_at"], author=author)
         if data.get("is_enabled"):
             access_keys.enable_access_key(key, author=author)
         elif "is_enabled" in data:
@@ -130,11 +130,11 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
     def rotate(self, request: Request, data: Data, access_key_id: str) -> Response:
         """Create a new key for the same user; the old one ends after the overlap."""
         old, author = self.get_object(), author_of(request)
-        return _with_secret(*access_keys.rotate_access_key(old, **data, author=author))
+        return _response_with_secret(*access_keys.rotate_access_key(old, **data, author=author))
 
     def perform_destroy(self, instance: AccessKey) -> None:
         access_keys.delete_access_key(instance, author=author_of(self.request))
 
 
-def _with_secret(key: AccessKey, secret: str) -> Response:
+def _response_with_secret(key: AccessKey, secret: str) -> Response:
     return Response({**AccessKeySerializer(key).data, "secret_key": secret}, status=201)

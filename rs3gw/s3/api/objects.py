@@ -48,7 +48,7 @@ _S3_PARAMETERS = {
 }
 
 
-class _UnreadBody(BaseParser):  # type: ignore[misc, unused-ignore]
+class _StreamParser(BaseParser):  # type: ignore[misc, unused-ignore]
     """Leaves the body on the connection: it may be larger than memory."""
 
     media_type = "*/*"
@@ -57,7 +57,7 @@ class _UnreadBody(BaseParser):  # type: ignore[misc, unused-ignore]
         return stream
 
 
-def _asked_version(request: Request, name: str) -> tuple[Bucket, str, str | None]:
+def _requested_version(request: Request, name: str) -> tuple[Bucket, str, str | None]:
     """Return bucket, key and version id of a request."""
     data = _validated(serializers.VersionAddressSerializer, request.query_params)
     return selectors.get_bucket(name), data["key"], data.get("version_id")
@@ -78,7 +78,7 @@ def _version_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
     }
 
 
-def _all_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
+def _detail_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
     headers = entry.headers
     texts = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
     bodies = () if headers.tier else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
@@ -132,15 +132,15 @@ class ObjectView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """Return all metadata of a version."""
-        bucket, key, version_id = _asked_version(request, name)
-        return Response(_all_fields(admin_actions.get_version(bucket, key, version_id), bucket))
+        bucket, key, version_id = _requested_version(request, name)
+        return Response(_detail_fields(admin_actions.get_version(bucket, key, version_id), bucket))
 
     @extend_schema(
         operation_id="buckets_object_destroy", parameters=[KEY, VERSION], responses={204: None}
     )
     def delete(self, request: Request, name: str) -> Response:
         """Delete a version, or the key as S3 does: by a marker where the bucket has versions."""
-        bucket, key, version_id = _asked_version(request, name)
+        bucket, key, version_id = _requested_version(request, name)
         admin_actions.remove_object(bucket=bucket, key=key, version_id=version_id)
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -149,7 +149,7 @@ class ContentView(APIView):
     """The bytes of an object."""
 
     access = Access(read="storage.change_objectversion", change="storage.change_objectversion")
-    parser_classes = (_UnreadBody,)
+    parser_classes = (_StreamParser,)
 
     @extend_schema(
         operation_id="buckets_object_content_retrieve",
@@ -158,7 +158,7 @@ class ContentView(APIView):
     )
     def get(self, request: Request, name: str) -> HttpResponseBase:
         """Download an object, whole or a range of it."""
-        bucket, key, version_id = _asked_version(request, name)
+        bucket, key, version_id = _requested_version(request, name)
         entry = admin_actions.get_version(bucket, key, version_id)
         if entry.is_delete_marker:
             raise S3Error("MethodNotAllowed", "A delete marker has no bytes.")
@@ -174,7 +174,7 @@ class ContentView(APIView):
         response = StreamingHttpResponse(bodies_service.open_body(entry, start, length))
         response["Content-Length"] = str(length)
         response["Content-Type"] = "application/octet-stream"
-        response["Content-Disposition"] = admin_actions.attachment(key)
+        response["Content-Disposition"] = admin_actions.content_disposition(key)
         response["ETag"] = f'"{entry.etag}"'
         # An uploaded page must not run with the admin's origin.
         response["Content-Security-Policy"] = "sandbox; default-src 'none'"
@@ -183,7 +183,7 @@ class ContentView(APIView):
         is_preview = request.GET.get("preview", "").lower() in typed_values.TRUE_WORDS
         if is_preview and (shown := previews.media_type(entry)):
             response["Content-Type"], response["X-Frame-Options"] = shown, "SAMEORIGIN"
-            response["Content-Disposition"] = admin_actions.attachment(key, "inline")
+            response["Content-Disposition"] = admin_actions.content_disposition(key, "inline")
             # Browsers do not show PDF files in a sandbox; their viewer isolates them.
             response["Content-Security-Policy"] = (
                 "frame-ancestors 'self'"
@@ -204,24 +204,24 @@ class ContentView(APIView):
     )
     def put(self, request: Request, name: str) -> Response:
         """Upload an object: the request's body as it is."""
-        bucket, key, _ = _asked_version(request, name)
+        bucket, key, _ = _requested_version(request, name)
         length = parse_count(request.headers.get("Content-Length", ""))
         if length is None:
             raise S3Error("MissingContentLength", "Send the body with its Content-Length.")
         if length > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
             raise S3Error("EntityTooLarge", "The body exceeds the maximum size of one upload.")
-        quota_checks.check(bucket, key, length)
+        quota_checks.check_write(bucket, key, length)
         entry = admin_actions.store_object(
             bucket=bucket,
             key=key,
-            chunks=_chunks(request, length),
+            chunks=_read_chunks(request, length),
             content_type=request.headers.get("Content-Type", ""),
             is_new=request.headers.get("If-None-Match") == "*",
         )
-        return Response(_all_fields(entry, bucket), status=status.HTTP_201_CREATED)
+        return Response(_detail_fields(entry, bucket), status=status.HTTP_201_CREATED)
 
 
-def _chunks(request: Request, length: int) -> Iterator[bytes]:
+def _read_chunks(request: Request, length: int) -> Iterator[bytes]:
     received = 0
     while chunk := request.read(READ_BYTES):
         received += len(chunk)
@@ -342,7 +342,7 @@ class RestoreView(APIView):
     def post(self, request: Request, data: Data, name: str) -> Data:
         """Make an older version the current one, by writing a new version with its bytes."""
         bucket = selectors.get_bucket(name)
-        return _all_fields(admin_actions.restore_version(bucket=bucket, **data), bucket)
+        return _detail_fields(admin_actions.restore_version(bucket=bucket, **data), bucket)
 
 
 class TagsView(APIView):
@@ -357,7 +357,7 @@ class TagsView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """Return the tags of a version."""
-        entry = admin_actions.get_version(*_asked_version(request, name))
+        entry = admin_actions.get_version(*_requested_version(request, name))
         return Response({"tags": dict(entry.headers.tags)})
 
     @extend_schema(
@@ -368,7 +368,7 @@ class TagsView(APIView):
     )
     def put(self, request: Request, name: str) -> Response:
         """Replace the tags of a version."""
-        bucket, key, version_id = _asked_version(request, name)
+        bucket, key, version_id = _requested_version(request, name)
         data = _validated(serializers.TagsSerializer, request.data)
         tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, **data)
         return Response({"tags": tags})

@@ -39,4 +39,4 @@ class EndSessionsView(APIView):
     @operation("s3_sessions_end", body=EndSessionsSerializer, status=204)
     def post(self, request: Request, data: Data) -> None:
         """End sessions on every node of the region."""
-        sessions.end(**data, author=author_of(request))
+        sessions.revoke_sessions(**data, author=author_of(request))

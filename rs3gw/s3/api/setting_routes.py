@@ -133,23 +133,23 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
 
     def _save(self, setting: str, values: Any) -> None:
         author = self.request.user.get_username()
-        handlers.of_json(setting).save(self.get_object(), values, author=author)
+        handlers.get_json_handler(setting).save(self.get_object(), values, author=author)
 
     def _values(self, setting: str) -> Response:
-        return Response(handlers.of_json(setting).values(self.get_object()))
+        return Response(handlers.get_json_handler(setting).values(self.get_object()))
 
     @extend_schema(responses=ConsistencySerializer)
     @action(detail=True)
     def consistency(self, request: Request, name: str) -> Response:
         """Return which nodes confirm writes, and which are asked before a read."""
-        return _consistency_of(self.get_object())
+        return _consistency_response(self.get_object())
 
     @operation(body=ConsistencySerializer, answer=ConsistencySerializer)
     @consistency.mapping.put
     def put_consistency(self, request: Request, data: Data, name: str) -> Response:
         """Set which nodes confirm writes, and which are asked before a read."""
         self._save("consistency", data)
-        return _consistency_of(self.get_object())
+        return _consistency_response(self.get_object())
 
     @extend_schema(responses=BackpressureSerializer)
     @action(detail=True, parser_classes=_JSON_ONLY)
@@ -195,7 +195,7 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
     @action(detail=True, url_path="conflict-resolution")
     def conflict_resolution(self, request: Request, name: str) -> Response:
         """Return the conflict strategy, and which nodes use it."""
-        return _strategy_of(self.get_object())
+        return _strategy_response(self.get_object())
 
     @operation(body=ResolutionSerializer, answer=ResolutionSerializer)
     @conflict_resolution.mapping.put
@@ -207,10 +207,10 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
             "version": data["version"],
         }
         self._save("conflict_resolution", strategy)
-        return _strategy_of(self.get_object())
+        return _strategy_response(self.get_object())
 
 
-def _consistency_of(bucket: Bucket) -> Response:
+def _consistency_response(bucket: Bucket) -> Response:
     setting = bucket_consistency.consistency_of(bucket)
     return Response(
         {
@@ -222,7 +222,7 @@ def _consistency_of(bucket: Bucket) -> Response:
     )
 
 
-def _strategy_of(bucket: Bucket) -> Response:
+def _strategy_response(bucket: Bucket) -> Response:
     fields = asdict(resolving.get_strategy(bucket)) | {"rollout": resolving.get_rollout(bucket)}
     return Response(ResolutionSerializer(fields).data)
 
@@ -235,7 +235,7 @@ class BucketHistoryView(APIView):
     @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
     def get(self, request: Request, name: str) -> Data:
         """Return how long the bucket keeps its history."""
-        return _history_of(name)
+        return _history_fields(name)
 
     @operation(
         "buckets_history_update", body=BucketHistorySerializer, answer=BucketHistorySerializer
@@ -243,11 +243,11 @@ class BucketHistoryView(APIView):
     def put(self, request: Request, data: Data, name: str) -> Data:
         """Set how long the bucket keeps its history in this region. This turns versioning on."""
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        handlers.of_json("history").save(bucket, data, author=author)
-        return _history_of(name)
+        handlers.get_json_handler("history").save(bucket, data, author=author)
+        return _history_fields(name)
 
 
-def _history_of(name: str) -> Data:
+def _history_fields(name: str) -> Data:
     bucket = selectors.get_bucket(name)
     setting = History.from_text(bucket.history)
     return asdict(setting) | {"complete_since": past_versions.complete_since(bucket)}

@@ -90,7 +90,7 @@ class SettingView(APIView):
     @operation("buckets_settings_retrieve", answer=StoredSettingSerializer)
     def get(self, request: Request, name: str, setting: str) -> Data:
         """Return a setting with its warnings."""
-        return _stored(_handler_of(setting), name)
+        return _stored_setting(_handler_of(setting), name)
 
     @operation(
         "buckets_settings_update", body=SettingDocumentSerializer, answer=StoredSettingSerializer
@@ -100,16 +100,16 @@ class SettingView(APIView):
         handler = _handler_of(setting)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
         handler.write(bucket, data["document"], author=author)
-        return _stored(handler, name)
+        return _stored_setting(handler, name)
 
 
 def _handler_of(setting: str) -> SettingHandler:
     if setting not in handlers.EDITABLE:
         raise S3Error("InvalidArgument", f"The settings are {', '.join(handlers.EDITABLE)}.")
-    return handlers.of(setting)
+    return handlers.get_handler(setting)
 
 
-def _stored(handler: SettingHandler, bucket_name: str) -> Data:
+def _stored_setting(handler: SettingHandler, bucket_name: str) -> Data:
     bucket = selectors.get_bucket(bucket_name)
     warnings = handler.warnings(bucket)
     return {"document": handler.read(bucket), **({"warnings": warnings} if warnings else {})}

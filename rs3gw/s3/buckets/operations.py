@@ -19,7 +19,7 @@ from rs3gw.s3.core.policies.acl import to_json as acl_to_json
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.ownership import check_enforceable, parse_ownership
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 from rs3gw.storage.errors import BucketAlreadyOwnedByYou
 from rs3gw.storage.models import Bucket
@@ -27,7 +27,7 @@ from rs3gw.storage.models import Bucket
 CLASSIC_REGION = "us-east-1"
 
 
-def create(request: S3Request) -> HttpResponse:
+def create_bucket(request: S3Request) -> HttpResponse:
     name = request.target.bucket
     name_checks.check_bucket_name(name)
     location, tags = xml.parse_bucket(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
@@ -40,13 +40,13 @@ def create(request: S3Request) -> HttpResponse:
     if tags:
         wanted["tagging"] = json.dumps(tags)
     try:
-        _create(request, wanted)
+        _create_with_settings(request, wanted)
     except BucketAlreadyOwnedByYou:
-        _check_repeated(selectors.get_bucket(name), wanted)
-    return Answer(headers={"Location": f"/{name}"})
+        _check_repeated_create(selectors.get_bucket(name), wanted)
+    return S3Response(headers={"Location": f"/{name}"})
 
 
-def _create(request: S3Request, wanted: Mapping[str, str]) -> None:
+def _create_with_settings(request: S3Request, wanted: Mapping[str, str]) -> None:
     """Create a bucket with all its settings, even when other nodes confirm late."""
     name, unconfirmed = request.target.bucket, None
     try:
@@ -64,7 +64,7 @@ def _create(request: S3Request, wanted: Mapping[str, str]) -> None:
         raise unconfirmed
 
 
-def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
+def _check_repeated_create(bucket: Bucket, wanted: Mapping[str, str]) -> None:
     """Accept a repeated creation with the same settings, in us-east-1 only, like S3.
 
     Raises:
@@ -82,7 +82,7 @@ def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
 
 def _has_setting(bucket: Bucket, name: str, text: str) -> bool:
     """Return whether an existing bucket has a setting that its creation would give it."""
-    config = bucket_settings.of(bucket)
+    config = bucket_settings.for_bucket(bucket)
     if name == "acl":
         return config.acl_of(bucket) == acl_from_json(json.loads(text))
     if name == "ownership":
@@ -118,26 +118,26 @@ def _requested_settings(request: S3Request) -> dict[str, str]:
     return texts
 
 
-def head(request: S3Request) -> HttpResponse:
-    return Answer(headers={"x-amz-bucket-region": request.bucket.region})
+def head_bucket(request: S3Request) -> HttpResponse:
+    return S3Response(headers={"x-amz-bucket-region": request.bucket.region})
 
 
-def delete(request: S3Request) -> HttpResponse:
+def delete_bucket(request: S3Request) -> HttpResponse:
     bucket_writes.delete_bucket(bucket=request.bucket)
-    return Answer(status=204)
+    return S3Response(status=204)
 
 
 def get_location(request: S3Request) -> HttpResponse:
     region = request.bucket.region
-    constraint = "" if region == CLASSIC_REGION else xml.text(region)
-    return xml_answer(xml.document("LocationConstraint", constraint))
+    constraint = "" if region == CLASSIC_REGION else xml.escape_text(region)
+    return xml_response(xml.document("LocationConstraint", constraint))
 
 
 def get_tagging(request: S3Request) -> HttpResponse:
     text = request.settings.texts.get("tagging")
     if text is None:
         raise S3Error("NoSuchTagSet", "The TagSet does not exist")
-    return xml_answer(xml.tag_set(json.loads(text).items()))
+    return xml_response(xml.tag_set(json.loads(text).items()))
 
 
 def put_tagging(request: S3Request) -> HttpResponse:
@@ -150,7 +150,7 @@ def put_tagging(request: S3Request) -> HttpResponse:
 
 def get_versioning(request: S3Request) -> HttpResponse:
     status = request.bucket.versioning
-    return xml_answer(
+    return xml_response(
         xml.document("VersioningConfiguration", xml.tag("Status", status) if status else "")
     )
 
@@ -168,7 +168,7 @@ def get_object_lock(request: S3Request) -> HttpResponse:
             "ObjectLockConfigurationNotFoundError",
             "Object Lock configuration does not exist for this bucket",
         )
-    return xml_answer(object_lock.configuration_xml(configuration))
+    return xml_response(object_lock.configuration_xml(configuration))
 
 
 def put_object_lock(request: S3Request) -> HttpResponse:

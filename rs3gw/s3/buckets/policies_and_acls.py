@@ -25,19 +25,19 @@ from rs3gw.s3.core.policies.ownership import (
 )
 from rs3gw.s3.core.policies.ownership import new_object_acl as acl_by_ownership
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import xml_answer
+from rs3gw.s3.response import xml_response
 from rs3gw.storage.models import Bucket
 
 
-def heeds_public_acls(config: bucket_settings.BucketSettings) -> bool:
+def honors_public_acls(config: bucket_settings.BucketSettings) -> bool:
     """Return whether public access control lists have an effect in a bucket."""
     is_ignored = config.public_access_block.ignore_public_acls
     return config.ownership != "BucketOwnerEnforced" and not is_ignored
 
 
-def _check_accepted(acl: Acl, canned: str | None, bucket: Bucket) -> None:
+def _check_acl_allowed(acl: Acl, canned: str | None, bucket: Bucket) -> None:
     """Refuse a list that the settings of the bucket do not allow."""
-    config = bucket_settings.of(bucket)
+    config = bucket_settings.for_bucket(bucket)
     check_acl_accepted(acl, canned=canned, ownership=config.ownership, bucket_owner=bucket.owner)
     if config.public_access_block.block_public_acls and is_public_acl(acl):
         raise S3Error("AccessDenied", "Public access control lists are blocked on this bucket.")
@@ -51,8 +51,8 @@ def new_object_acl(
         headers, owner=writer, bucket_owner=bucket.owner, directory=cached_users.DIRECTORY
     )
     if asked is not None:
-        _check_accepted(asked, headers.get("x-amz-acl"), bucket)
-    ownership = bucket_settings.of(bucket).ownership
+        _check_acl_allowed(asked, headers.get("x-amz-acl"), bucket)
+    ownership = bucket_settings.for_bucket(bucket).ownership
     acl = acl_by_ownership(asked, writer=writer, bucket_owner=bucket.owner, ownership=ownership)
     private = acls.canned_acl("private", owner=acl.owner, bucket_owner=bucket.owner)
     return acl.owner, {} if acl == private else acls.to_json(acl)
@@ -73,12 +73,12 @@ def requested_acl(request: S3Request, owner: str, bucket: Bucket) -> Acl:
     acl = asked or parse_acl(body, cached_users.DIRECTORY)
     if acl.owner != owner:
         raise S3Error("AccessDenied", "The owner of a bucket or object cannot be changed.")
-    _check_accepted(acl, request.headers.get("x-amz-acl"), bucket)
+    _check_acl_allowed(acl, request.headers.get("x-amz-acl"), bucket)
     return acl
 
 
 def get_bucket_acl(request: S3Request) -> HttpResponse:
-    return xml_answer(
+    return xml_response(
         acls.acl_xml(request.settings.acl_of(request.bucket), cached_users.display_name)
     )
 
@@ -93,13 +93,13 @@ def get_ownership(request: S3Request) -> HttpResponse:
         raise S3Error(
             "OwnershipControlsNotFoundError", "The bucket ownership controls were not found"
         )
-    return xml_answer(ownership_controls_xml(request.settings.ownership))
+    return xml_response(ownership_controls_xml(request.settings.ownership))
 
 
 def put_ownership(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     ownership = parse_ownership_controls(read_document(request))
-    check_enforceable(bucket_settings.of(bucket).acl_of(bucket), ownership)
+    check_enforceable(bucket_settings.for_bucket(bucket).acl_of(bucket), ownership)
     return put_setting(request, "ownership", ownership)
 
 
@@ -109,7 +109,7 @@ def get_public_access_block(request: S3Request) -> HttpResponse:
             "NoSuchPublicAccessBlockConfiguration",
             "The public access block configuration was not found",
         )
-    return xml_answer(public_access_block_xml(request.settings.public_access_block))
+    return xml_response(public_access_block_xml(request.settings.public_access_block))
 
 
 def put_public_access_block(request: S3Request) -> HttpResponse:
@@ -139,6 +139,6 @@ def get_policy_status(request: S3Request) -> HttpResponse:
     """Return whether the policy or the access control list makes the bucket public."""
     config = request.settings
     by_policy = config.policy is not None and is_public(config.policy)
-    by_list = heeds_public_acls(config) and is_public_acl(config.acl_of(request.bucket))
+    by_list = honors_public_acls(config) and is_public_acl(config.acl_of(request.bucket))
     answer = str(by_policy or by_list).lower()
-    return xml_answer(xml.document("PolicyStatus", xml.tag("IsPublic", answer)))
+    return xml_response(xml.document("PolicyStatus", xml.tag("IsPublic", answer)))

@@ -7,14 +7,14 @@ from django.http import HttpResponse
 
 from replication.log.writes import bucket_writes
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer
+from rs3gw.s3.response import S3Response
 
 
 def put_setting(request: S3Request, name: str, text: str, status: int = 200) -> HttpResponse:
     bucket_writes.put_bucket_setting(
         bucket=request.bucket, name=name, value=text, author=request.caller.access_key_id
     )
-    return Answer(status=status)
+    return S3Response(status=status)
 
 
 def put_json_setting(request: S3Request, name: str, value: object) -> HttpResponse:
@@ -27,6 +27,6 @@ def delete_setting(name: str) -> Callable[[S3Request], HttpResponse]:
     def delete(request: S3Request) -> HttpResponse:
         author = request.caller.access_key_id
         bucket_writes.delete_bucket_setting(bucket=request.bucket, name=name, author=author)
-        return Answer(status=204)
+        return S3Response(status=204)
 
     return delete

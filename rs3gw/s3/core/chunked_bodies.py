@@ -46,7 +46,7 @@ class ChunkSigner:
         self._previous = expected
 
 
-class _Source:
+class _BufferedInput:
     """A buffer of received bytes that were not consumed yet.
 
     Used bytes stay in place until more are read, so that tiny chunks cause no copies.
@@ -92,7 +92,7 @@ class ChunkedBody:
     """An aws-chunked body: iterate over it for the payload, then read `trailers`."""
 
     def __init__(self, read: Read, *, decoded_bytes: int, signer: ChunkSigner | None) -> None:
-        self._source = _Source(read)
+        self._source = _BufferedInput(read)
         self._decoded_bytes = decoded_bytes
         self._signer = signer
         self.trailers: dict[str, str] = {}

@@ -51,12 +51,12 @@ def parse_http_date(text: str, *, near: datetime) -> datetime | None:
             59 if match["second"] == "60" else int(match["second"]),
             tzinfo=UTC,
         )
-        return date - _offset(match.groupdict().get("zone") or "+0000")
+        return date - _zone_offset(match.groupdict().get("zone") or "+0000")
     except (ValueError, OverflowError):
         return None
 
 
-def _offset(zone: str) -> timedelta:
+def _zone_offset(zone: str) -> timedelta:
     offset = timedelta(hours=int(zone[1:3]), minutes=int(zone[3:]))
     return -offset if zone[0] == "-" else offset
 
@@ -81,7 +81,7 @@ def _has_etag(header: str, etag: str | None, *, is_strong: bool) -> bool:
     return etag is not None and bool({"*", etag} & tags)
 
 
-def _failed(header: str) -> S3Error:
+def _precondition_failed(header: str) -> S3Error:
     message = f"The condition {header} does not hold."
     return S3Error("PreconditionFailed", message, details={"Condition": header})
 
@@ -101,11 +101,11 @@ def check_read(
     if_match = headers.get(f"{prefix}if-match")
     if if_match is not None:
         if not _has_etag(if_match, etag, is_strong=True):
-            raise _failed("If-Match")
+            raise _precondition_failed("If-Match")
     else:
         limit = parse_http_date(headers.get(f"{prefix}if-unmodified-since", ""), near=modified)
         if limit is not None and modified > limit:
-            raise _failed("If-Unmodified-Since")
+            raise _precondition_failed("If-Unmodified-Since")
     if_none = headers.get(f"{prefix}if-none-match")
     if if_none is not None:
         return not _has_etag(if_none, etag, is_strong=False)
@@ -113,7 +113,7 @@ def check_read(
     return limit is None or modified > limit
 
 
-def is_range_wanted(headers: Mapping[str, str], *, etag: str, last_modified: datetime) -> bool:
+def if_range_matches(headers: Mapping[str, str], *, etag: str, last_modified: datetime) -> bool:
     """Return whether If-Range still holds: a changed object is sent as a whole."""
     given = headers.get("if-range")
     if given is None:
@@ -130,10 +130,10 @@ def check_write(headers: Mapping[str, str], *, current_etag: str | None) -> None
         if current_etag is None:
             raise S3Error("NoSuchKey", "If-Match names an object that does not exist.")
         if not _has_etag(if_match, current_etag, is_strong=True):
-            raise _failed("If-Match")
+            raise _precondition_failed("If-Match")
     if_none = headers.get("if-none-match")
     if if_none is not None and _has_etag(if_none, current_etag, is_strong=False):
-        raise _failed("If-None-Match")
+        raise _precondition_failed("If-None-Match")
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +161,7 @@ def check_delete(
     holds = conditions.etag is None or _has_etag(conditions.etag, etag, is_strong=True)
     if conditions.last_modified is not None:
         modified = last_modified.replace(microsecond=0)
-        wanted = _any_date(conditions.last_modified, near=modified)
+        wanted = _parse_http_or_iso_date(conditions.last_modified, near=modified)
         holds = holds and wanted.replace(microsecond=0) == modified
     if conditions.size_bytes is not None:
         wanted_bytes = parse_count(conditions.size_bytes)
@@ -172,7 +172,7 @@ def check_delete(
         raise S3Error("PreconditionFailed", "A condition of the delete does not hold.")
 
 
-def _any_date(text: str, *, near: datetime) -> datetime:
+def _parse_http_or_iso_date(text: str, *, near: datetime) -> datetime:
     date = parse_http_date(text, near=near)
     if date is None:
         try:

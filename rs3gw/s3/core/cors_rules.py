@@ -56,15 +56,15 @@ def _parse_rule(element: Element) -> CorsRule:
     rule = CorsRule(
         rule_id=element.findtext("ID") or "",
         max_age_seconds=_max_age(element.findtext("MaxAgeSeconds")),
-        **{field: _texts(element, name) for name, field in _ELEMENTS.items()},
+        **{field: _child_texts(element, name) for name, field in _ELEMENTS.items()},
     )
     if not rule.origins or not rule.methods:
         raise xml.malformed()
-    _check(rule)
+    _validate_rule(rule)
     return rule
 
 
-def _texts(element: Element, name: str) -> tuple[str, ...]:
+def _child_texts(element: Element, name: str) -> tuple[str, ...]:
     return tuple((child.text or "").strip() for child in element.findall(name))
 
 
@@ -77,7 +77,7 @@ def _max_age(text: str | None) -> int | None:
     return min(int(digits), MAX_AGE_SECONDS_MAX)
 
 
-def _check(rule: CorsRule) -> None:
+def _validate_rule(rule: CorsRule) -> None:
     for method in rule.methods:
         if method not in METHODS:
             raise S3Error(
@@ -139,7 +139,7 @@ def from_json(values: Iterable[Mapping[str, Any]]) -> tuple[CorsRule, ...]:
     )
 
 
-def match(
+def match_request(
     rules: Iterable[CorsRule], *, origin: str, method: str, request_headers: Sequence[str] = ()
 ) -> dict[str, str] | None:
     """Return the response headers of the first matching rule; None when no rule matches.
@@ -155,11 +155,11 @@ def match(
             and method in rule.methods
             and all(any(_matches(text, name) for text in patterns) for name in requested)
         ):
-            return _headers(rule, WILDCARD if allowed == WILDCARD else origin, requested)
+            return _response_headers(rule, WILDCARD if allowed == WILDCARD else origin, requested)
     return None
 
 
-def _headers(rule: CorsRule, origin: str, requested: Sequence[str]) -> dict[str, str]:
+def _response_headers(rule: CorsRule, origin: str, requested: Sequence[str]) -> dict[str, str]:
     headers = {
         "Access-Control-Allow-Origin": origin,
         "Access-Control-Allow-Methods": ", ".join(rule.methods),

@@ -67,7 +67,7 @@ NOT_IMPLEMENTED = frozenset(
 )
 
 
-def check(operation: str, body: bytes) -> None:
+def check_document(operation: str, body: bytes) -> None:
     """Refuse a document with elements that its operation does not know.
 
     Malformed XML and other documents are left to the operation, which has its own errors.
@@ -79,11 +79,11 @@ def check(operation: str, body: bytes) -> None:
     except S3Error:
         return
     code = "MalformedACLError" if operation.endswith("Acl") else "MalformedXML"
-    _check_children(root, "", _paths(operation), code)
+    _check_children(root, "", _known_paths(operation), code)
 
 
 @cache
-def _paths(operation: str) -> Mapping[str, bool]:
+def _known_paths(operation: str) -> Mapping[str, bool]:
     """Return the known paths of elements, and whether each may be repeated."""
     return {path.rstrip("*"): path.endswith("*") for path in ELEMENTS[operation].split()}
 

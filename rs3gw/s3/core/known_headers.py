@@ -12,7 +12,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.storage.core import checksums
 
 # Headers about the sender, the signature, the framing and proxies.
-_ABOUT_THE_REQUEST = frozenset(
+_TRANSPORT_HEADERS = frozenset(
     {
         "x-amz-algorithm", "x-amz-api-version", "x-amz-apigw-api-id", "x-amz-cf-id",
         "x-amz-content-sha256", "x-amz-credential", "x-amz-date", "x-amz-decoded-content-length",
@@ -69,7 +69,7 @@ NOT_SERVED = frozenset(
     }
 )  # fmt: skip
 # Values of those that turn the feature off, and are accepted.
-_OFF = {"x-amz-bucket-namespace": "global", "x-amz-object-lock-event-hold": "off"}
+_DISABLING_VALUES = {"x-amz-bucket-namespace": "global", "x-amz-object-lock-event-hold": "off"}
 # Families that change what is stored or who may read it. Their unknown members are refused.
 FAMILIES = (
     "x-amz-checksum-", "x-amz-copy-source-", "x-amz-grant-", "x-amz-if-", "x-amz-object-lock-",
@@ -86,7 +86,7 @@ _CONDITIONAL_WRITES = frozenset(
     }
 )  # fmt: skip
 # Headers that only these writes accept.
-_ONLY_FOR = {
+_ACCEPTING_OPERATIONS = {
     "if-match": _CONDITIONAL_WRITES | {"DeleteObject"},
     "if-none-match": _CONDITIONAL_WRITES,
     "if-unmodified-since": frozenset[str](),
@@ -94,7 +94,7 @@ _ONLY_FOR = {
 }
 _RANGE_FROM_START = re.compile(r"bytes[ =]0-(-1|[0-9]{1,18})/([0-9]{1,18})")
 _CHECKSUMS = frozenset(f"x-amz-checksum-{name}" for name in checksums.ALGORITHMS)
-# Common headers of HTTP, listed so that most requests skip `check`.
+# Common headers of HTTP, listed so that most requests skip `check_headers`.
 _COMMON_HTTP = frozenset(
     {
         "accept", "accept-encoding", "amz-sdk-invocation-id", "amz-sdk-request", "amz-sdk-retry",
@@ -103,11 +103,13 @@ _COMMON_HTTP = frozenset(
         "transfer-encoding", "user-agent", "x-forwarded-for", "x-forwarded-proto",
     }
 )  # fmt: skip
-# A request with only these headers needs no `check`.
-ACCEPTED = _ABOUT_THE_REQUEST | _SERVED | _WITHOUT_EFFECT | _CHECKSUMS | _COMMON_HTTP
+# A request with only these headers needs no `check_headers`.
+ACCEPTED = _TRANSPORT_HEADERS | _SERVED | _WITHOUT_EFFECT | _CHECKSUMS | _COMMON_HTTP
 
 
-def check(operation: str, headers: Mapping[str, str], *, is_read: bool = False) -> list[str]:
+def check_headers(
+    operation: str, headers: Mapping[str, str], *, is_read: bool = False
+) -> list[str]:
     """Return the names of the `x-amz-*` headers that are ignored.
 
     Raises:
@@ -119,17 +121,21 @@ def check(operation: str, headers: Mapping[str, str], *, is_read: bool = False) 
             continue
         if not is_read and _is_refused(operation, name, headers[name]):
             raise _not_implemented(name, f"for {operation}")
-        if name.startswith("x-amz-") and name not in _OFF and name not in _ONLY_FOR:
+        if (
+            name.startswith("x-amz-")
+            and name not in _DISABLING_VALUES
+            and name not in _ACCEPTING_OPERATIONS
+        ):
             ignored.append(name)
     return ignored
 
 
 def check_trailers(names: Iterable[str]) -> list[str]:
-    """Do `check` for the trailers of a body, of which only checksums are served."""
+    """Do `check_headers` for the trailers of a body, of which only checksums are served."""
     others = [
         name
         for name in names
-        if name.startswith("x-amz-") and name not in _CHECKSUMS and name not in _ABOUT_THE_REQUEST
+        if name.startswith("x-amz-") and name not in _CHECKSUMS and name not in _TRANSPORT_HEADERS
     ]
     for name in others:
         if (
@@ -142,17 +148,17 @@ def check_trailers(names: Iterable[str]) -> list[str]:
 
 
 def _is_refused(operation: str, name: str, value: str) -> bool:
-    if name in _ONLY_FOR:
-        return operation not in _ONLY_FOR[name]
+    if name in _ACCEPTING_OPERATIONS:
+        return operation not in _ACCEPTING_OPERATIONS[name]
     if name in NOT_SERVED:
-        return value.strip().lower() != _OFF.get(name)
+        return value.strip().lower() != _DISABLING_VALUES.get(name)
     if name == "content-range":
         # A piece must not replace the object. Uploaders also send it with parts and whole files.
-        return operation in ("PostObject", "PutObject") and not _is_whole(value)
+        return operation in ("PostObject", "PutObject") and not _covers_whole_object(value)
     return name.startswith(_REFUSED_PREFIXES)
 
 
-def _is_whole(content_range: str) -> bool:
+def _covers_whole_object(content_range: str) -> bool:
     match = _RANGE_FROM_START.fullmatch(content_range.strip())
     return match is not None and int(match[1]) + 1 == int(match[2])
 

@@ -7,7 +7,7 @@ from rs3gw.s3.core import routes
 DELETED_KEY = "BATCH.DELETE.OBJECT"
 PREFLIGHT = "REST.OPTIONS.PREFLIGHT"
 # Amazon names a sub-resource by its words in capitals, except for these.
-_OF_BUCKETS = {
+_BUCKET_RESOURCES = {
     "": "BUCKET",
     "delete": "MULTI_OBJECT_DELETE",
     "logging": "LOGGING_STATUS",
@@ -15,7 +15,7 @@ _OF_BUCKETS = {
     "policy": "BUCKETPOLICY",
     "versions": "BUCKETVERSIONS",
 }
-_OF_OBJECTS = {
+_OBJECT_RESOURCES = {
     "": "OBJECT",
     "attributes": "OBJECT_ATTRIBUTES",
     "partNumber": "OBJECT",
@@ -26,9 +26,12 @@ _OF_OBJECTS = {
 _BETWEEN_WORDS = re.compile("[-,]|(?=[A-Z])")
 
 
-def _names() -> dict[str, str]:
+def _build_names() -> dict[str, str]:
     names = {operation: f"REST.{method}.SERVICE" for method, operation in routes.SERVICE.items()}
-    for table, irregular in ((routes.BUCKET, _OF_BUCKETS), (routes.OBJECT, _OF_OBJECTS)):
+    for table, irregular in (
+        (routes.BUCKET, _BUCKET_RESOURCES),
+        (routes.OBJECT, _OBJECT_RESOURCES),
+    ):
         for (method, chosen), operation in table.items():
             resource = irregular.get(chosen) or _BETWEEN_WORDS.sub("_", chosen).upper()
             names[operation] = f"REST.{method}.{resource}"
@@ -38,6 +41,6 @@ def _names() -> dict[str, str]:
     return names | {"PostObject": "REST.POST.OBJECT"}
 
 
-NAMES = _names()
+NAMES = _build_names()
 # What a copy is called in the log of the bucket that it reads from.
 SOURCE_NAMES = {operation: f"{NAMES[operation]}_GET" for operation in routes.COPIES.values()}

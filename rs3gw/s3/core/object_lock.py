@@ -38,7 +38,7 @@ class LockConfiguration:
 
 def parse_configuration(body: bytes) -> LockConfiguration:
     root = xml.parse(body)
-    xml.expect(root, "ObjectLockConfiguration")
+    xml.expect_root(root, "ObjectLockConfiguration")
     if root.findtext("ObjectLockEnabled") != "Enabled":
         raise S3Error("MalformedXML", "ObjectLockEnabled must be Enabled.")
     rule = root.find("Rule")
@@ -47,22 +47,22 @@ def parse_configuration(body: bytes) -> LockConfiguration:
     retention = rule.find("DefaultRetention")
     if retention is None:
         raise S3Error("MalformedXML", "A Rule must contain a DefaultRetention.")
-    mode = _mode(retention.findtext("Mode"))
+    mode = _parse_mode(retention.findtext("Mode"))
     days, years = retention.findtext("Days"), retention.findtext("Years")
     if (days is None) == (years is None):
         raise S3Error("MalformedXML", "Give either Days or Years.")
     if days is not None:
-        return LockConfiguration(DefaultRetention(mode, days=_period(days, DAYS_MAX)))
-    return LockConfiguration(DefaultRetention(mode, years=_period(str(years), YEARS_MAX)))
+        return LockConfiguration(DefaultRetention(mode, days=_parse_period(days, DAYS_MAX)))
+    return LockConfiguration(DefaultRetention(mode, years=_parse_period(str(years), YEARS_MAX)))
 
 
-def _mode(text: str | None) -> str:
+def _parse_mode(text: str | None) -> str:
     if text not in MODES:
         raise S3Error("MalformedXML", "The Mode must be GOVERNANCE or COMPLIANCE.")
     return text
 
 
-def _period(text: str, maximum: int) -> int:
+def _parse_period(text: str, maximum: int) -> int:
     try:
         period = int(text)
     except ValueError:
@@ -87,11 +87,11 @@ def configuration_xml(configuration: LockConfiguration) -> bytes:
 def parse_retention(body: bytes) -> tuple[str, datetime | None]:
     """Return mode and date of a Retention; "" and None for an empty one, which removes it."""
     root = xml.parse(body)
-    xml.expect(root, "Retention")
+    xml.expect_root(root, "Retention")
     mode, until = root.findtext("Mode"), root.findtext("RetainUntilDate")
     if not mode and not until:
         return "", None
-    mode, date = _mode(mode), parse_date(until or "")
+    mode, date = _parse_mode(mode), parse_date(until or "")
     if date is None:
         raise S3Error("MalformedXML", "The RetainUntilDate must be an ISO 8601 date.")
     return mode, date
@@ -105,7 +105,7 @@ def parse_date(text: str) -> datetime | None:
         return None
 
 
-def date_text(date: datetime) -> str:
+def format_date(date: datetime) -> str:
     """Return a date in the form in which locks are stored; it sorts by time."""
     date = date.astimezone(UTC)
     return date.strftime("%Y-%m-%dT%H:%M:%S.") + f"{date.microsecond // 1000:03}Z"
@@ -117,11 +117,11 @@ def retention_xml(lock: Mapping[str, str]) -> bytes:
 
 def parse_legal_hold(body: bytes) -> str:
     root = xml.parse(body)
-    xml.expect(root, "LegalHold")
-    return _legal_hold(root.findtext("Status"), "MalformedXML")
+    xml.expect_root(root, "LegalHold")
+    return _parse_hold_status(root.findtext("Status"), "MalformedXML")
 
 
-def _legal_hold(text: str | None, code: str) -> str:
+def _parse_hold_status(text: str | None, code: str) -> str:
     """Return ON or OFF; refuse anything else with this error code."""
     if text not in ("ON", "OFF"):
         raise S3Error(code, "Legal Hold must be either of 'ON' or 'OFF'")
@@ -142,13 +142,16 @@ def lock_from_headers(headers: Mapping[str, str], now: datetime) -> dict[str, st
             )
         if mode.upper() not in MODES:
             raise S3Error("InvalidArgument", "Unknown wormMode directive.")
-        lock |= {"mode": mode.upper(), "until": date_text(_in_future(parse_date(until), now))}
+        lock |= {
+            "mode": mode.upper(),
+            "until": format_date(_require_future(parse_date(until), now)),
+        }
     if hold is not None:
-        lock["hold"] = _legal_hold(hold.upper(), "InvalidArgument")
+        lock["hold"] = _parse_hold_status(hold.upper(), "InvalidArgument")
     return lock
 
 
-def _in_future(date: datetime | None, now: datetime) -> datetime:
+def _require_future(date: datetime | None, now: datetime) -> datetime:
     if date is None:
         raise S3Error("InvalidArgument", "The retain until date must be an ISO 8601 date.")
     if date <= now:
@@ -167,7 +170,7 @@ def check_retention(
         bypasses: Whether the caller asks to bypass governance mode, and is allowed to.
     """
     if until is not None:
-        _in_future(until, now)
+        _require_future(until, now)
     if not is_retained(lock, now):
         return
     current = parse_date(lock["until"])

@@ -27,12 +27,12 @@ def parse_range(header: str, size_bytes: int) -> tuple[int, int] | None:
     if match is None or not (match[1] or match[2]):
         return None
     if not match[1]:
-        length = min(_position(match[2]), size_bytes)
-        if _position(match[2]) == 0:
+        length = min(_parse_offset(match[2]), size_bytes)
+        if _parse_offset(match[2]) == 0:
             raise _not_satisfiable(ranges[0], size_bytes)
         return (size_bytes - length, length) if length else None
-    start = _position(match[1])
-    end = _position(match[2]) if match[2] else size_bytes - 1
+    start = _parse_offset(match[1])
+    end = _parse_offset(match[2]) if match[2] else size_bytes - 1
     if match[2] and end < start:
         return None
     if start >= size_bytes:
@@ -40,7 +40,7 @@ def parse_range(header: str, size_bytes: int) -> tuple[int, int] | None:
     return start, min(end, size_bytes - 1) - start + 1
 
 
-def _position(digits: str) -> int:
+def _parse_offset(digits: str) -> int:
     significant = digits.lstrip("0") or "0"
     return int(significant) if len(significant) <= _DIGITS_MAX else 10**_DIGITS_MAX
 

@@ -29,7 +29,7 @@ _READ_PARAMETERS = frozenset(
     }
 )  # fmt: skip
 # Parameters of URLs with signature version 2.
-_OF_URLS = frozenset(
+_V2_URL_PARAMETERS = frozenset(
     {
         "awsaccesskeyid", "signature", "expires", "cache-control", "content-disposition",
         "content-encoding", "content-language", "content-md5", "content-type",
@@ -85,14 +85,14 @@ OBJECT = {
     ("PUT", "partNumber,uploadId"): "UploadPart",
 }
 # Writes that accept a version id.
-OF_VERSIONS = frozenset(
+VERSIONED_WRITES = frozenset(
     {
         "DeleteObject", "DeleteObjectTagging", "PutObjectAcl", "PutObjectLegalHold",
         "PutObjectRetention", "PutObjectTagging", "RestoreObject",
     }
 )  # fmt: skip
 # Operations with two names in `x-id`.
-_SAME = {"ListObjectsV2": "ListObjects"}
+_OPERATION_ALIASES = {"ListObjectsV2": "ListObjects"}
 COPIES = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
 _NAMES = frozenset({*SERVICE.values(), *BUCKET.values(), *OBJECT.values(), *COPIES.values()})
 _READ_NAMES = frozenset(name for name in _NAMES if name.startswith(("Get", "Head", "List")))
@@ -112,7 +112,7 @@ class Target:
     has_own_host: bool = field(default=False, compare=False)
 
 
-def target_of(raw_path: str, host: str, domain: str) -> Target:
+def parse_target(raw_path: str, host: str, domain: str) -> Target:
     """Return bucket and key; `domain` is the one of virtual-hosted buckets, "" for none."""
     is_plain = raw_path.isascii() and "%" not in raw_path
     try:
@@ -127,18 +127,18 @@ def target_of(raw_path: str, host: str, domain: str) -> Target:
     return Target(bucket, key)
 
 
-def name_of_host(host: str) -> str:
+def hostname_of(host: str) -> str:
     name, _, port = host.rpartition(":")
     return (name if name and port.isdigit() else host).lower().removesuffix(".")
 
 
 def bucket_of_host(host: str, domain: str) -> str:
     """Return the bucket that a Host header names, "" for none."""
-    name, domain = name_of_host(host), domain.lower()
+    name, domain = hostname_of(host), domain.lower()
     return name.removesuffix(f".{domain}") if domain and name.endswith(f".{domain}") else ""
 
 
-def operation_of(
+def resolve_operation(
     method: str,
     target: Target,
     query: Mapping[str, str],
@@ -188,7 +188,7 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
     """
     is_write = method not in READS
     for name, value in query.items():
-        if name == "versionId" and is_write and operation not in OF_VERSIONS:
+        if name == "versionId" and is_write and operation not in VERSIONED_WRITES:
             raise S3Error("InvalidArgument", "This operation does not accept a version-id.")
         if name in _KNOWN_PARAMETERS or name[:2].lower() == "x-":
             continue
@@ -199,7 +199,7 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
                 "Nothing was done.",
             )
     asked = query.get("x-id", operation)
-    asked = _SAME.get(asked, asked)
+    asked = _OPERATION_ALIASES.get(asked, asked)
     if asked == operation:
         return
     # An AbortMultipartUpload that lacks its upload id must not delete the object. With another
@@ -212,7 +212,7 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
 def _is_ignored(method: str, name: str, value: str) -> bool:
     """Return whether an unknown parameter is harmless, like those that programs and caches add."""
     lower = name.lower()
-    if lower in _OF_URLS or not name.strip("_-.0123456789"):
+    if lower in _V2_URL_PARAMETERS or not name.strip("_-.0123456789"):
         return True
     # Without a value, it is a sub-resource. On a DELETE, it may say which version is meant.
     if not value or method == "DELETE":

@@ -15,7 +15,7 @@ def text(element: Element | None) -> str:
     return "" if element is None else (element.text or "").strip()
 
 
-def rules(root: Element) -> list[Element]:
+def rule_children(root: Element) -> list[Element]:
     elements = root.findall("Rule")
     if not elements:
         raise xml.malformed()
@@ -24,7 +24,7 @@ def rules(root: Element) -> list[Element]:
     return elements
 
 
-def rule_id(element: Element | None, new_id: Callable[[], str]) -> str:
+def parse_rule_id(element: Element | None, new_id: Callable[[], str]) -> str:
     """Return the ID of a rule; `new_id` makes one for a rule without."""
     value = text(element) or new_id()
     if len(value) > ID_CHARS_MAX:
@@ -47,7 +47,7 @@ def is_enabled(element: Element | None) -> bool:
     return status == "Enabled"
 
 
-def prefix(element: Element | None) -> str | None:
+def parse_prefix(element: Element | None) -> str | None:
     if element is None:
         return None
     value = element.text or ""
@@ -56,7 +56,7 @@ def prefix(element: Element | None) -> str | None:
     return value
 
 
-def tags(element: Element) -> list[tuple[str, str]]:
+def parse_tags(element: Element) -> list[tuple[str, str]]:
     """Return the tags inside a filter, also when one name occurs twice."""
     pairs = []
     for tag in element.findall("Tag"):

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
-from rs3gw.s3.core.routes import name_of_host
+from rs3gw.s3.core.routes import hostname_of
 
 _FORWARDED_PROTO = re.compile(r"(?:^|[;,\s])proto=\"?([a-z]+)", re.IGNORECASE)
 
@@ -24,7 +24,7 @@ def is_secure(
     if scheme == "https":
         return True
     host = headers.get("host", "")
-    if _is_this_machine(name_of_host(host).strip("[]")):
+    if _is_loopback(hostname_of(host).strip("[]")):
         # Sent to the client's own machine, which forwards it by a container port or a tunnel.
         return True
     proxied = headers.get("x-forwarded-proto", "").partition(",")[0].strip().lower()
@@ -34,11 +34,11 @@ def is_secure(
     if proxied:
         return proxied == "https"
     public = urlsplit(public_url)
-    is_public = public.scheme == "https" and name_of_host(public.netloc) == name_of_host(host)
-    return is_public or _is_this_machine(peer_address)
+    is_public = public.scheme == "https" and hostname_of(public.netloc) == hostname_of(host)
+    return is_public or _is_loopback(peer_address)
 
 
-def _is_this_machine(host: str) -> bool:
+def _is_loopback(host: str) -> bool:
     if host == "localhost" or host.endswith(".localhost"):
         return True
     try:

@@ -41,7 +41,7 @@ _BUCKET_PATH = re.compile(r"/[^/]+/?")
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class SignatureParams:
     """A URL's unverified access key, signature (Base64 of an HMAC-SHA1) and expiry."""
 
     access_key_id: str
@@ -49,7 +49,7 @@ class Claim:
     expires: str
 
 
-def claim_from_query(query: Mapping[str, str]) -> Claim:
+def parse_query_signature(query: Mapping[str, str]) -> SignatureParams:
     access_key_id, signature = query.get(KEY_PARAMETER, ""), query.get("Signature", "")
     expires = query.get("Expires", "")
     if not (access_key_id and signature and expires):
@@ -62,12 +62,12 @@ def claim_from_query(query: Mapping[str, str]) -> Claim:
         message = f"Invalid date (should be seconds since epoch): {expires[:40]}"
         raise S3Error("AccessDenied", message)
     # An unencoded plus arrives as a space.
-    return Claim(access_key_id, signature.replace(" ", "+"), expires)
+    return SignatureParams(access_key_id, signature.replace(" ", "+"), expires)
 
 
-def check_time(claim: Claim, now: float) -> None:
+def check_time(claim: SignatureParams, now: float) -> None:
     if now >= int(claim.expires):
-        raise signature_v4.expired(int(claim.expires), now)
+        raise signature_v4.expired_error(int(claim.expires), now)
 
 
 def strings_to_sign(

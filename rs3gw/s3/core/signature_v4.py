@@ -39,7 +39,7 @@ _HEADER = re.compile(
 )
 
 
-class Claim(NamedTuple):
+class SignatureParams(NamedTuple):
     """The unverified signature of a request: its access key, scope, headers and time.
 
     Attributes:
@@ -72,7 +72,7 @@ def _decode(text: str) -> str:
     return unquote_to_bytes(text.replace("+", "%20")).decode("utf-8", "surrogateescape")
 
 
-def _date_of(headers: Mapping[str, str]) -> str:
+def _request_date(headers: Mapping[str, str]) -> str:
     text = headers.get("x-amz-date") or headers.get("date", "")
     if _AMZ_DATE.fullmatch(text):
         return text
@@ -87,10 +87,10 @@ def _date_of(headers: Mapping[str, str]) -> str:
         ) from None
 
 
-def claim_from_headers(headers: Mapping[str, str]) -> Claim:
+def parse_header_signature(headers: Mapping[str, str]) -> SignatureParams:
     authorization, amz_date = headers["authorization"], headers.get("x-amz-date", "")
     if not _AMZ_DATE.fullmatch(amz_date):
-        amz_date = _date_of(headers)
+        amz_date = _request_date(headers)
     if authorization.startswith("AWS4-ECDSA"):
         raise S3Error("NotImplemented", "Sign with AWS4-HMAC-SHA256: ECDSA is not supported.")
     match = _HEADER.fullmatch(authorization.strip())
@@ -99,10 +99,10 @@ def claim_from_headers(headers: Mapping[str, str]) -> Claim:
             "AuthorizationHeaderMalformed",
             "The authorization header is not a signature of version 4 (AWS4-HMAC-SHA256).",
         )
-    return Claim(*_signer(match[1], match[2]), match[3], amz_date)
+    return SignatureParams(*_parse_credential(match[1], match[2]), match[3], amz_date)
 
 
-def claim_from_query(pairs: Sequence[tuple[str, str]]) -> Claim:
+def parse_query_signature(pairs: Sequence[tuple[str, str]]) -> SignatureParams:
     values = dict(pairs)
     names = ("Credential", "SignedHeaders", "Signature", "Date", "Expires")
     found = [values.get(f"X-Amz-{name}", "") for name in names]
@@ -120,11 +120,13 @@ def claim_from_query(pairs: Sequence[tuple[str, str]]) -> Claim:
             "AuthorizationQueryParametersError",
             "X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\"",
         )
-    seconds = _lifetime(found[4])
-    return Claim(*_signer(found[0], found[1], is_presigned=True), found[2], found[3], seconds)
+    seconds = _parse_expires(found[4])
+    return SignatureParams(
+        *_parse_credential(found[0], found[1], is_presigned=True), found[2], found[3], seconds
+    )
 
 
-def _lifetime(text: str) -> int:
+def _parse_expires(text: str) -> int:
     """Return the seconds of an X-Amz-Expires: 0 to a week."""
     if not _SECONDS.fullmatch(text):
         raise S3Error("AuthorizationQueryParametersError", "X-Amz-Expires should be a number")
@@ -141,7 +143,7 @@ def _lifetime(text: str) -> int:
     raise S3Error("AuthorizationQueryParametersError", problem, status=403)
 
 
-def claim_from_form(fields: Mapping[str, str]) -> Claim:
+def parse_form_signature(fields: Mapping[str, str]) -> SignatureParams:
     names = ("x-amz-credential", "x-amz-signature", "x-amz-date", "x-amz-algorithm")
     credential, signature, amz_date, algorithm = (fields.get(name, "") for name in names)
     is_complete = _AMZ_DATE.fullmatch(amz_date) and re.fullmatch(r"[0-9a-f]{64}", signature)
@@ -151,10 +153,10 @@ def claim_from_form(fields: Mapping[str, str]) -> Claim:
             "A form needs x-amz-algorithm=AWS4-HMAC-SHA256, x-amz-credential, x-amz-date and "
             "x-amz-signature.",
         )
-    return Claim(*_signer(credential, "host"), signature, amz_date)
+    return SignatureParams(*_parse_credential(credential, "host"), signature, amz_date)
 
 
-def check_headers(claim: Claim, headers: Mapping[str, str]) -> None:
+def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> None:
     """Refuse a request with unsigned `x-amz-` headers, or without headers that were signed."""
     signed, needed = _header_sets(claim.signed_headers)
     loose = []
@@ -184,24 +186,24 @@ def _header_sets(signed: tuple[str, ...]) -> tuple[frozenset[str], frozenset[str
 
 
 @lru_cache(maxsize=64)
-def _signer(
+def _parse_credential(
     credential: str, signed: str, *, is_presigned: bool = False
 ) -> tuple[str, str, tuple[str, ...]]:
     """Return access key id, scope and signed headers; a client sends the same ones all day."""
     access_key_id, _, scope = credential.partition("/")
     pieces = scope.split("/")
     if len(pieces) != 4 or pieces[3] != "aws4_request" or not _REGION.fullmatch(pieces[1]):
-        raise malformed(
+        raise malformed_credential(
             "the Credential must be <access key>/<date>/<region>/s3/aws4_request",
             is_presigned=is_presigned,
         )
     names = tuple(signed.split(";"))
     if "host" not in names:
-        raise malformed("the host header must be signed", is_presigned=is_presigned)
+        raise malformed_credential("the host header must be signed", is_presigned=is_presigned)
     return access_key_id, scope, names
 
 
-def malformed(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
+def malformed_credential(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
     """Return the error for an invalid credential.
 
     Args:
@@ -226,27 +228,27 @@ def check_scope(
     """Refuse a scope of another service or region. The error names the first of `regions`."""
     _, region, given_service, _ = scope.split("/")
     if given_service != service:
-        raise malformed(f"the service must be {service}", is_presigned=is_presigned)
+        raise malformed_credential(f"the service must be {service}", is_presigned=is_presigned)
     # Clients sign for STS with any region, or with none.
     if service == SERVICE and region not in regions:
-        raise malformed(
+        raise malformed_credential(
             f"the region '{region}' is wrong; expecting '{regions[0]}'",
             is_presigned=is_presigned,
             region=regions[0],
         )
 
 
-def check_time(claim: Claim, now: float) -> None:
+def check_time(claim: SignatureParams, now: float) -> None:
     """Refuse a request that was signed too long ago, or in the future."""
     try:
-        signed_at = seconds_of(claim.amz_date)
+        signed_at = parse_amz_date(claim.amz_date)
     except ValueError:
         raise S3Error(
             "AccessDenied", "The request's date is not of the form YYYYMMDDTHHMMSSZ."
         ) from None
     date = claim.scope.split("/")[0]
     if claim.amz_date[:8] != date:
-        raise malformed(
+        raise malformed_credential(
             f"the credential's date {date[:20]!a} is not that of the request, "
             f"{claim.amz_date[:8]!a}",
             is_presigned=claim.is_presigned(),
@@ -259,12 +261,12 @@ def check_time(claim: Claim, now: float) -> None:
                 f"The request's time is {abs(age_seconds):.0f} s off this node's clock.",
             )
     elif age_seconds >= claim.expires_seconds:
-        raise expired(signed_at + claim.expires_seconds, now)
+        raise expired_error(signed_at + claim.expires_seconds, now)
     elif age_seconds < -SKEW_SECONDS_MAX:
         raise S3Error("AccessDenied", "Request is not yet valid")
 
 
-def expired(expired_at: float, now: float) -> S3Error:
+def expired_error(expired_at: float, now: float) -> S3Error:
     times = {"Expires": expired_at, "ServerTime": now}
     details = {
         name: datetime.fromtimestamp(int(time), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -274,7 +276,7 @@ def expired(expired_at: float, now: float) -> S3Error:
 
 
 @lru_cache(maxsize=1024)
-def seconds_of(amz_date: str) -> float:
+def parse_amz_date(amz_date: str) -> float:
     """Return when a request was signed, in seconds since 1970.
 
     Raises:
@@ -338,14 +340,14 @@ def signing_key(secret: str, scope: str) -> bytes:
 
 
 def sign(key: bytes, text: str) -> str:
-    state = _keyed(key).copy()
+    state = _cached_hmac(key).copy()
     state.update(text.encode("utf-8", "surrogateescape"))
     return state.hexdigest()
 
 
 # OpenSSL takes longer to set up a key than to sign with it.
 @lru_cache(maxsize=1024)
-def _keyed(key: bytes) -> hmac.HMAC:
+def _cached_hmac(key: bytes) -> hmac.HMAC:
     return hmac.new(key, digestmod="sha256")
 
 

@@ -18,6 +18,6 @@ def listed_class(label: str) -> str:
     return "GLACIER_IR" if label in _ARCHIVED else label
 
 
-def restoration(label: str) -> str:
+def restore_header(label: str) -> str:
     """Return the value of `x-amz-restore`; "" for no such header."""
     return RESTORED if label in _ARCHIVED else ""

@@ -70,13 +70,13 @@ def children(element: Element, names: str, *, repeated: Iterable[str] = ()) -> d
     return found
 
 
-def expect(root: Element, name: str) -> None:
+def expect_root(root: Element, name: str) -> None:
     """Refuse a document with another root element."""
     if root.tag != name:
         raise S3Error("MalformedXML", f"The document must be a {name}.")
 
 
-def _text(element: Element, name: str) -> str:
+def _required_text(element: Element, name: str) -> str:
     found = element.findtext(name)
     if found is None:
         raise S3Error("MalformedXML", f"{element.tag} lacks {name}.")
@@ -84,7 +84,7 @@ def _text(element: Element, name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class NamedPart:
+class CompletedPart:
     """A part of a CompleteMultipartUpload; its ETag has no quotes."""
 
     number: int
@@ -92,22 +92,24 @@ class NamedPart:
     checksums: Mapping[str, str]
 
 
-def parse_complete(body: bytes) -> list[NamedPart]:
+def parse_complete(body: bytes) -> list[CompletedPart]:
     root = parse(body)
     # Early releases of the SDK for JavaScript, version 3, use the name of the structure.
     if root.tag != "CompletedMultipartUpload":
-        expect(root, "CompleteMultipartUpload")
+        expect_root(root, "CompleteMultipartUpload")
     parts = root.findall("Part")
-    numbers = [_text(part, "PartNumber").strip() for part in parts]
+    numbers = [_required_text(part, "PartNumber").strip() for part in parts]
     if not 1 <= len(parts) <= PARTS_MAX or not all(n.isdecimal() and len(n) < 9 for n in numbers):
         raise S3Error("MalformedXML", f"Specify 1 to {PARTS_MAX} parts by their numbers.")
     return [
-        NamedPart(int(number), _text(part, "ETag").strip().strip('"'), _checksums(part))
+        CompletedPart(
+            int(number), _required_text(part, "ETag").strip().strip('"'), _parse_checksums(part)
+        )
         for number, part in zip(numbers, parts, strict=True)
     ]
 
 
-def _checksums(part: Element) -> dict[str, str]:
+def _parse_checksums(part: Element) -> dict[str, str]:
     return {
         element.tag.removeprefix("Checksum").lower(): value
         for element in part
@@ -124,10 +126,10 @@ class DeleteItem:
 
 def parse_delete(body: bytes) -> tuple[list[DeleteItem], bool]:
     root = parse(body)
-    expect(root, "Delete")
+    expect_root(root, "Delete")
     found = [
         DeleteItem(
-            _text(item, "Key"),
+            _required_text(item, "Key"),
             item.findtext("VersionId") or None,
             DeleteConditions(
                 item.findtext("ETag"), item.findtext("LastModifiedTime"), item.findtext("Size")
@@ -145,14 +147,14 @@ def parse_bucket(body: bytes, *, tags_max: int) -> tuple[str, dict[str, str]]:
     if not body.strip():
         return "", {}
     root = parse(body)
-    expect(root, "CreateBucketConfiguration")
+    expect_root(root, "CreateBucketConfiguration")
     location = (root.findtext("LocationConstraint") or "").strip()
-    return location, _tags(root.findall("Tags/Tag"), tags_max=tags_max)
+    return location, _parse_tags(root.findall("Tags/Tag"), tags_max=tags_max)
 
 
 def parse_versioning(body: bytes) -> str:
     root = parse(body)
-    expect(root, "VersioningConfiguration")
+    expect_root(root, "VersioningConfiguration")
     if (root.findtext("MfaDelete") or "Disabled").strip() != "Disabled":
         raise S3Error("NotImplemented", "Deleting with a second factor is not supported.")
     status = (root.findtext("Status") or "").strip()
@@ -163,12 +165,12 @@ def parse_versioning(body: bytes) -> str:
 
 def parse_tagging(body: bytes, *, tags_max: int) -> dict[str, str]:
     root = parse(body)
-    expect(root, "Tagging")
-    return _tags(root.findall("TagSet/Tag"), tags_max=tags_max)
+    expect_root(root, "Tagging")
+    return _parse_tags(root.findall("TagSet/Tag"), tags_max=tags_max)
 
 
-def _tags(elements: Iterable[Element], *, tags_max: int) -> dict[str, str]:
-    tags = [(_text(tag, "Key"), _text(tag, "Value")) for tag in elements]
+def _parse_tags(elements: Iterable[Element], *, tags_max: int) -> dict[str, str]:
+    tags = [(_required_text(tag, "Key"), _required_text(tag, "Value")) for tag in elements]
     return check_new_tags(tags, tags_max=tags_max)
 
 
@@ -196,7 +198,7 @@ def check_tags(tags: Iterable[tuple[str, str]], *, tags_max: int) -> dict[str, s
     return found
 
 
-def text(value: str) -> str:
+def escape_text(value: str) -> str:
     """Escape a text; characters that XML cannot hold become U+FFFD."""
     if not _SPECIAL.search(value):
         return value
@@ -207,13 +209,15 @@ def key_text(value: str, encoding_type: str) -> str:
     """Return a key for a listing: percent-encoded when the client asked for `url`."""
     if encoding_type == "url":
         return quote(value, safe="-_.~/*")
-    return text(value)
+    return escape_text(value)
 
 
 def key_texts(keys: list[str], encoding_type: str) -> list[str]:
     """Do `key_text` for many keys, at the cost of one when no key needs a change."""
     together = "".join(keys)
-    is_plain = _PLAIN.fullmatch(together) if encoding_type == "url" else text(together) is together
+    is_plain = (
+        _PLAIN.fullmatch(together) if encoding_type == "url" else escape_text(together) is together
+    )
     return keys if is_plain else [key_text(key, encoding_type) for key in keys]
 
 
@@ -228,7 +232,7 @@ def checksum_tags(checksums: Mapping[str, str]) -> str:
 
 def tag(name: str, value: object) -> str:
     shown = str(value)
-    return f"<{name}>{text(shown) if _SPECIAL.search(shown) else shown}</{name}>"
+    return f"<{name}>{escape_text(shown) if _SPECIAL.search(shown) else shown}</{name}>"
 
 
 def tags(**values: object) -> str:
@@ -242,7 +246,7 @@ def element(name: str, *content: str) -> str:
     return f"<{name}>{inner}</{name}>" if inner else ""
 
 
-def status(name: str, is_enabled: bool | None) -> str:  # noqa: FBT001
+def status_element(name: str, is_enabled: bool | None) -> str:  # noqa: FBT001
     """Return an element with a Status; "" for None."""
     return "" if is_enabled is None else element(name, tag("Status", status_text(is_enabled)))
 

@@ -13,17 +13,17 @@ from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     DeletionKind,
     LifecycleRule,
-    decide_upload,
-    moving_to,
+    rules_transitioning_to,
+    should_abort_upload,
 )
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
     VersionGroup,
-    classes_of,
     has_endpoint,
     may_move,
     rules_of,
-    versions_for,
+    scan_version_groups,
+    transitioned_classes,
 )
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import Bucket
@@ -56,13 +56,13 @@ def preview(bucket: Bucket, rules: Sequence[LifecycleRule]) -> Preview:
 
 
 class _DryRun:
-    """Counts the decisions that `run.Walk` and the transition job would make."""
+    """Counts the decisions that `run.LifecycleScan` and the transition job would make."""
 
     def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
         self._bucket, self._rules, self._saved_rules = bucket, rules, rules_of(bucket)
         self._now, self._day_seconds = clock.utcnow(), settings.RS3GW_LIFECYCLE_DAY_SECONDS
         self._targets = {t.name: t for t in StorageClass.objects.filter(brings_back=False)}
-        self._moving = moving_to(rules, self._targets)
+        self._moving = rules_transitioning_to(rules, self._targets)
         self._has_transitions = any(r.transitions or r.noncurrent_transitions for r in rules)
         self._history_key: str | None = None
         self._in_history: Collection[str] = ()
@@ -71,7 +71,7 @@ class _DryRun:
     def run(self) -> Preview:
         due, bucket = self._due, self._bucket
         due.is_postponed = bool(bucket.writes_held_for) or is_exact_import_open(bucket.name)
-        for group in versions_for(bucket, self._rules, self._now):
+        for group in scan_version_groups(bucket, self._rules, self._now):
             if due.examined >= VERSIONS_MAX:
                 due.is_complete = False
                 break
@@ -118,9 +118,9 @@ class _DryRun:
         """Return whether any version that is not `deleted` would get another class."""
         due, is_changed = self._due, False
         for (entry, target), (_, label), (_, saved_label) in zip(
-            classes_of(self._moving, group, self._now),
-            classes_of(self._rules, group, self._now),
-            classes_of(self._saved_rules, group, self._now),
+            transitioned_classes(self._moving, group, self._now),
+            transitioned_classes(self._rules, group, self._now),
+            transitioned_classes(self._saved_rules, group, self._now),
             strict=True,
         ):
             if entry.version_id in deleted:
@@ -143,7 +143,7 @@ class _DryRun:
         )
         self._due.is_complete &= len(uploads) <= PAGE_ROWS
         for upload in uploads[:PAGE_ROWS]:
-            if decide_upload(
+            if should_abort_upload(
                 self._rules,
                 upload.key,
                 upload.initiated_at,

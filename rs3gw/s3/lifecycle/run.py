@@ -31,24 +31,29 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,
     DeletionKind,
     LifecycleRule,
-    decide_upload,
+    should_abort_upload,
 )
-from rs3gw.s3.lifecycle.version_groups import PAGE_ROWS, history_rules, rules_of, versions_for
+from rs3gw.s3.lifecycle.version_groups import (
+    PAGE_ROWS,
+    history_rules,
+    rules_of,
+    scan_version_groups,
+)
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 
 logger = logging.getLogger(__name__)
-KEYS_A_RUN_MAX = 1_000_000
-SECONDS_A_RUN_MAX = 600.0
+KEYS_PER_RUN_MAX = 1_000_000
+SECONDS_PER_RUN_MAX = 600.0
 # The caller waits. What is left after this time needs another call.
-SECONDS_NOW_MAX = 20.0
+MANUAL_RUN_SECONDS_MAX = 20.0
 _running = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
-class Position:
+class Checkpoint:
     """The last bucket and key that were done; "" at the beginning."""
 
     bucket: str = ""
@@ -66,7 +71,7 @@ class RunResult:
     last_key: str = ""
 
 
-class _Changed(Rs3gwError):
+class _VersionChanged(Rs3gwError):
     """A version has changed since the decision to delete it."""
 
 
@@ -75,17 +80,17 @@ def run() -> None:
     if not confirmation.is_confirmed() or not _running.acquire(blocking=False):
         return
     try:
-        deadline = clock.monotonic() + SECONDS_A_RUN_MAX
-        walk = Walk(
+        deadline = clock.monotonic() + SECONDS_PER_RUN_MAX
+        walk = LifecycleScan(
             now=clock.utcnow(),
             day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
-            start=_load(),
+            start=_load_checkpoint(),
             is_late=lambda: clock.monotonic() > deadline,
         )
         try:
-            walk.run(is_acting=is_acting())
+            walk.run(is_acting=is_lifecycle_leader())
         finally:
-            _save(walk.position)
+            _save_checkpoint(walk.position)
     finally:
         _running.release()
 
@@ -106,18 +111,18 @@ def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
             f"The versions of {bucket.name} are being imported. Finish the import, then run its "
             "lifecycle rules.",
         )
-    deadline = clock.monotonic() + SECONDS_NOW_MAX
-    walk = Walk(
+    deadline = clock.monotonic() + MANUAL_RUN_SECONDS_MAX
+    walk = LifecycleScan(
         now=clock.utcnow(),
         day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
-        start=Position(bucket.name, after),
+        start=Checkpoint(bucket.name, after),
         is_late=lambda: clock.monotonic() > deadline,
     )
     with capture.caused_by(lambda: capture.LIFECYCLE):
         return walk.run_bucket(bucket)
 
 
-def is_acting() -> bool:
+def is_lifecycle_leader() -> bool:
     """Return whether this node deletes objects for its region now."""
     if not cluster_conf.is_enabled():
         return True
@@ -126,27 +131,27 @@ def is_acting() -> bool:
     return this_node in names and this_node == min(names)
 
 
-def _position_path() -> Path:
+def _checkpoint_path() -> Path:
     return Path(settings.RS3GW_DATA_DIR) / "lifecycle.json"
 
 
-def _load() -> Position:
+def _load_checkpoint() -> Checkpoint:
     try:
-        value = json.loads(_position_path().read_text(encoding="utf-8"))
-        return Position(str(value["bucket"]), str(value["key"]))
+        value = json.loads(_checkpoint_path().read_text(encoding="utf-8"))
+        return Checkpoint(str(value["bucket"]), str(value["key"]))
     except (OSError, ValueError, KeyError, TypeError):
         # Missing or damaged: starting again from the beginning is harmless.
-        return Position()
+        return Checkpoint()
 
 
-def _save(position: Position) -> None:
-    path = _position_path()
+def _save_checkpoint(position: Checkpoint) -> None:
+    path = _checkpoint_path()
     draft = path.with_suffix(".tmp")
     draft.write_text(json.dumps(asdict(position)), encoding="utf-8")
     draft.replace(path)
 
 
-class Walk:
+class LifecycleScan:
     """One run over the buckets with rules; `position` is where the next run continues."""
 
     def __init__(
@@ -154,8 +159,8 @@ class Walk:
         *,
         now: datetime,
         day_seconds: float,
-        start: Position,
-        keys_max: int = KEYS_A_RUN_MAX,
+        start: Checkpoint,
+        keys_max: int = KEYS_PER_RUN_MAX,
         is_late: Callable[[], bool] = lambda: False,
     ) -> None:
         self.position = start
@@ -175,7 +180,7 @@ class Walk:
             if is_exact_import_open(bucket.name):
                 continue
             if bucket.name != self.position.bucket:
-                self.position = Position(bucket.name)
+                self.position = Checkpoint(bucket.name)
             try:
                 self._abort_uploads(bucket, rules, selectors.list_uploads)
                 may_delete = is_acting and not bucket.writes_held_for
@@ -184,7 +189,7 @@ class Walk:
             except WriteRefused as refusal:
                 logger.warning("lifecycle rules stop until the next run: %s", refusal)
                 return
-        self.position = Position()
+        self.position = Checkpoint()
 
     def run_bucket(self, bucket: Bucket) -> RunResult:
         """Apply the saved rules of one bucket, also to the uploads of other nodes."""
@@ -197,11 +202,11 @@ class Walk:
 
     def _walk_bucket(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> bool:
         """Apply the rules to each key; return False when the time of this run is over."""
-        deleting = [rule for rule in rules if rule.is_enabled and _deletes(rule)]
+        deleting = [rule for rule in rules if rule.is_enabled and _has_expiration(rule)]
         if not deleting:
             return True
         deleted_before = self._result.older_versions
-        for group in versions_for(bucket, deleting, self._now, after=self.position.key):
+        for group in scan_version_groups(bucket, deleting, self._now, after=self.position.key):
             # A key may be left half done if that is progress: deleted versions are not read again.
             may_stop = group.is_first or self._result.older_versions > deleted_before
             if (group.is_first and self._keys_left <= 0) or (may_stop and self._is_late()):
@@ -211,7 +216,7 @@ class Walk:
             for deletion in group.deletions(deleting, self._now, self._day_seconds):
                 self._delete(bucket, by_id[deletion.version_id], deletion)
             if group.is_last:
-                self.position = Position(bucket.name, group.key)
+                self.position = Checkpoint(bucket.name, group.key)
                 deleted_before = self._result.older_versions
         return True
 
@@ -223,7 +228,7 @@ class Walk:
                 bucket=bucket,
                 key=entry.key,
                 version_id=None if is_current else entry.version_id,
-                condition=self._unless_changed(entry, is_current=is_current),
+                condition=self._unchanged_condition(entry, is_current=is_current),
             )
         except WriteRefused:
             raise
@@ -233,10 +238,12 @@ class Walk:
             self._result.objects += is_current
             self._result.older_versions += not is_current
 
-    def _unless_changed(self, entry: Entry, *, is_current: bool) -> Callable[[Entry | None], None]:
+    def _unchanged_condition(
+        self, entry: Entry, *, is_current: bool
+    ) -> Callable[[Entry | None], None]:
         def condition(current: Entry | None) -> None:
             if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
-                raise _Changed("It was written or deleted meanwhile.")
+                raise _VersionChanged("It was written or deleted meanwhile.")
             if not is_current:
                 object_lock.check_delete(current.headers.lock, self._now, bypasses=False)
 
@@ -255,7 +262,7 @@ class Walk:
                 bucket, prefix="", key_marker=key_marker, id_marker=id_marker, limit=PAGE_ROWS
             )
             for upload in uploads[:PAGE_ROWS]:
-                if decide_upload(
+                if should_abort_upload(
                     rules,
                     upload.key,
                     upload.initiated_at,
@@ -274,5 +281,5 @@ class Walk:
         return True
 
 
-def _deletes(rule: LifecycleRule) -> bool:
+def _has_expiration(rule: LifecycleRule) -> bool:
     return rule.expiration is not None or rule.noncurrent_expiration is not None

@@ -20,12 +20,12 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     LifecycleRule,
     NoncurrentExpiration,
     VersionFacts,
-    decide_key,
+    deletions_for_key,
     expiration_header,
-    storage_class,
+    transitioned_class,
 )
-from rs3gw.s3.lifecycle.core.lifecycle_xml import from_json, is_warmer, named_classes
-from rs3gw.s3.response import Described
+from rs3gw.s3.lifecycle.core.lifecycle_xml import from_json, is_warmer, referenced_classes
+from rs3gw.s3.response import HeaderTarget
 from rs3gw.storage import listing
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.version_at_time import History
@@ -35,7 +35,7 @@ PAGE_ROWS = 1000
 
 
 def rules_of(bucket: Bucket) -> tuple[LifecycleRule, ...]:
-    config = bucket_settings.of(bucket)
+    config = bucket_settings.for_bucket(bucket)
     if "lifecycle" not in config.texts:
         return ()
     return config.parsed("lifecycle", lambda text: from_json(json.loads(text)["rules"]))
@@ -43,7 +43,10 @@ def rules_of(bucket: Bucket) -> tuple[LifecycleRule, ...]:
 
 def known_classes(bucket: Bucket) -> set[str]:
     """Return the classes at endpoints, and those that the bucket's rules name already."""
-    return {*StorageClass.objects.values_list("name", flat=True), *named_classes(rules_of(bucket))}
+    return {
+        *StorageClass.objects.values_list("name", flat=True),
+        *referenced_classes(rules_of(bucket)),
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +72,7 @@ class VersionGroup:
     def deletions(
         self, rules: Sequence[LifecycleRule], now: datetime, day_seconds: float
     ) -> list[Deletion]:
-        return decide_key(
+        return deletions_for_key(
             rules,
             self.key,
             self.facts,
@@ -80,7 +83,7 @@ class VersionGroup:
         )
 
 
-def versions_for(
+def scan_version_groups(
     bucket: Bucket, rules: Sequence[LifecycleRule], now: datetime, after: str = ""
 ) -> Iterator[VersionGroup]:
     """Yield the versions below the common prefix of some rules, beginning after a key."""
@@ -108,13 +111,13 @@ def group_by_key(
             noncurrent = group.newer_noncurrent + sum(not one.is_latest for one in group.facts)
             group = VersionGroup(newer_noncurrent=noncurrent, is_first=False)
         group.entries.append(entry)
-        group.facts.append(_facts(entry, newer if is_same_key else None, now))
+        group.facts.append(_version_facts(entry, newer if is_same_key else None, now))
         newer = entry
     if group.entries:
         yield replace(group, is_last=True)
 
 
-def _facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:
+def _version_facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:
     return VersionFacts(
         version_id=entry.version_id,
         is_latest=entry.is_latest,
@@ -135,7 +138,7 @@ def _is_locked(entry: Entry, now: datetime) -> bool:
     return False
 
 
-def changes_classes(bucket: Bucket) -> bool:
+def has_transitions(bucket: Bucket) -> bool:
     """Return whether rules of a bucket change storage classes."""
     rules = rules_of(bucket)
     return any(rule.transitions or rule.noncurrent_transitions for rule in rules)
@@ -149,13 +152,13 @@ def with_storage_classes(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[E
     Args:
         entries: Sorted by key, newest version first.
     """
-    if not changes_classes(bucket):
+    if not has_transitions(bucket):
         return entries
     rules = rules_of(bucket)
     now = clock.utcnow()
     labelled_entries = []
     for group in group_by_key(iter(entries), now=now):
-        for entry, name in classes_of(rules, group, now):
+        for entry, name in transitioned_classes(rules, group, now):
             is_label = name and (is_inline(entry.size_bytes) or not has_endpoint(name))
             headers = replace(entry.headers, storage_class=name) if is_label else entry.headers
             labelled_entries.append(replace(entry, headers=headers))
@@ -167,13 +170,13 @@ def has_endpoint(name: str) -> bool:
     return StorageClass.objects.filter(name=name).exists()
 
 
-def classes_of(
+def transitioned_classes(
     rules: Sequence[LifecycleRule], group: VersionGroup, now: datetime
 ) -> Iterator[tuple[Entry, str]]:
     """Yield each version with the class that transitions give it now; "" for none."""
     newer_noncurrent = group.newer_noncurrent
     for entry, facts in zip(group.entries, group.facts, strict=True):
-        name = storage_class(
+        name = transitioned_class(
             rules,
             entry.key,
             facts,
@@ -194,7 +197,7 @@ def may_move(entry: Entry, tier: StorageClass) -> bool:
     return current_class != tier.name and not is_warmer(tier.name, than=current_class)
 
 
-def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> None:
+def add_expiration_header(response: HeaderTarget, bucket: Bucket, entry: Entry) -> None:
     """Add `x-amz-expiration` to a response about an object that will expire."""
     rules = rules_of(bucket)
     if not rules or not entry.is_latest or entry.is_delete_marker:

@@ -17,12 +17,12 @@ from rs3gw.s3.buckets.setting_writes import delete_setting, put_json_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 
 logger = logging.getLogger(__name__)
 SETTING = "notification"
 _READS = {"GetObject": "ObjectAccessed:Get", "HeadObject": "ObjectAccessed:Head"}
-CAUSES = frozenset(
+NOTIFYING_OPERATIONS = frozenset(
     {
         "CompleteMultipartUpload", "CopyObject", "DeleteObject", "DeleteObjectTagging",
         "DeleteObjects", "PostObject", "PutObject", "PutObjectAcl", "PutObjectTagging", *_READS,
@@ -31,7 +31,7 @@ CAUSES = frozenset(
 
 
 def get_notification(request: S3Request) -> HttpResponse:
-    return xml_answer(notification_xml(rules_in(request.bucket.notification)))
+    return xml_response(notification_xml(rules_in(request.bucket.notification)))
 
 
 def put_notification(request: S3Request) -> HttpResponse:
@@ -39,12 +39,14 @@ def put_notification(request: S3Request) -> HttpResponse:
     rules = parse_notification(body, region=settings.RS3GW_REGION, new_id=lambda: str(uuid4()))
     if not rules:
         delete_setting(SETTING)(request)
-        return Answer()
+        return S3Response()
     allowed = targets.of_account(bucket.owner)
     for rule in rules:
         # A missing target gets the same error, so an account learns nothing about other targets.
         if rule.target not in allowed:
-            raise _refused(rule, f"Ask an administrator to let {bucket.owner} use this target.")
+            raise _target_error(
+                rule, f"Ask an administrator to let {bucket.owner} use this target."
+            )
     if request.headers.get("x-amz-skip-destination-validation", "").lower() != "true":
         known = {rule.target for rule in rules_in(bucket.notification)}
         for name, rule in {r.target: r for r in rules if r.target not in known}.items():
@@ -53,11 +55,11 @@ def put_notification(request: S3Request) -> HttpResponse:
                     targets.test(allowed[name], bucket.name)
             except TargetFailed as error:
                 logger.warning("the target %s does not accept a test: %s", name, error.message)
-                raise _refused(rule, "The target did not accept a test message.") from None
+                raise _target_error(rule, "The target did not accept a test message.") from None
     return put_json_setting(request, SETTING, [asdict(rule) for rule in rules])
 
 
-def _refused(rule: Rule, reason: str) -> S3Error:
+def _target_error(rule: Rule, reason: str) -> S3Error:
     return S3Error(
         "InvalidArgument",
         f"This bucket cannot send to {rule.arn}. {reason}",
@@ -65,8 +67,10 @@ def _refused(rule: Rule, reason: str) -> S3Error:
     )
 
 
-def run(request: S3Request, operation: Callable[[S3Request], HttpResponseBase]) -> HttpResponseBase:
-    """Run one of `CAUSES` in a bucket that has notification rules."""
+def run_with_notifications(
+    request: S3Request, operation: Callable[[S3Request], HttpResponseBase]
+) -> HttpResponseBase:
+    """Run one of `NOTIFYING_OPERATIONS` in a bucket that has notification rules."""
 
     def cause() -> capture.Cause:
         user = request.caller.user_id or "Anonymous"

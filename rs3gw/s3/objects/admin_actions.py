@@ -13,7 +13,7 @@ from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.encryption import HEADER, begin
+from rs3gw.s3.encryption import HEADER, for_new_object
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
@@ -47,7 +47,7 @@ def store_object(
             `replication.log.writes.object_writes.put_object`.
     """
     name_checks.check_key(key)
-    sealing = begin({}, bucket)
+    sealing = for_new_object({}, bucket)
     headers = ObjectHeaders(
         content_type=content_type or DEFAULT_CONTENT_TYPE,
         owner=bucket.owner,
@@ -69,7 +69,9 @@ def store_object(
 def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return the headers of an imported object, with the lock and encryption of its bucket."""
     asked = {HEADER: headers.encryption["alg"]} if headers.encryption else {}
-    return replace(headers, lock=default_lock(bucket), encryption=begin(asked, bucket).description)
+    return replace(
+        headers, lock=default_lock(bucket), encryption=for_new_object(asked, bucket).description
+    )
 
 
 @contextmanager
@@ -97,11 +99,11 @@ def _refuse_existing(current: Entry | None) -> None:
 
 
 def default_lock(bucket: Bucket) -> dict[str, str]:
-    configuration = bucket_settings.of(bucket).lock
+    configuration = bucket_settings.for_bucket(bucket).lock
     if configuration is None or configuration.default is None:
         return {}
     default = configuration.default
-    return {"mode": default.mode, "until": object_lock.date_text(default.until(clock.utcnow()))}
+    return {"mode": default.mode, "until": object_lock.format_date(default.until(clock.utcnow()))}
 
 
 def remove_object(
@@ -145,7 +147,7 @@ def set_tags(
     return checked
 
 
-def attachment(key: str, how: str = "attachment") -> str:
+def content_disposition(key: str, how: str = "attachment") -> str:
     """Return a Content-Disposition that saves the object under the last part of its key."""
     name = key.rstrip("/").rpartition("/")[2] or "download"
     plain = _NOT_TOKEN.sub("_", name)

@@ -8,12 +8,12 @@ from django.http import HttpResponse
 
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.s3 import authorization, encryption, quota_checks
-from rs3gw.s3.body import receive
+from rs3gw.s3.body import receive_body
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
-from rs3gw.s3.objects.headers import EXTRACT, META_PREFIX, is_on, new_headers
-from rs3gw.s3.request import S3Request, wire_text
-from rs3gw.s3.response import Answer
+from rs3gw.s3.objects.headers import EXTRACT, META_PREFIX, is_header_true, new_object_headers
+from rs3gw.s3.request import S3Request, decode_header_utf8
+from rs3gw.s3.response import S3Response
 from rs3gw.storage import blobs
 from rs3gw.storage.core import encrypted_bodies
 
@@ -26,7 +26,7 @@ _ARCHIVE_HEADERS = frozenset(
 )
 
 
-def extract(request: S3Request) -> HttpResponse:
+def extract_archive(request: S3Request) -> HttpResponse:
     """Store the files of an archive as objects, after all of them have been checked.
 
     Raises:
@@ -37,28 +37,28 @@ def extract(request: S3Request) -> HttpResponse:
         raise S3Error(
             "NotImplemented", "Conditions are not supported for archives that are unpacked."
         )
-    if is_on(request.headers, IGNORE_ERRORS):
+    if is_header_true(request.headers, IGNORE_ERRORS):
         raise S3Error("NotImplemented", f"{IGNORE_ERRORS} is not supported: leave it out.")
     bucket = request.bucket
     headers = {name: text for name, text in request.headers.items() if name not in _ARCHIVE_HEADERS}
     bucket_consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
     key = secrets.token_bytes(encrypted_bodies.KEY_BYTES)
-    archive = receive(request, key=key)
+    archive = receive_body(request, key=key)
     try:
         count = size_bytes = 0
         for member in _members(request, archive, key):
-            authorization.check_put(request.as_put(bucket, member.key, headers))
+            authorization.authorize_put(request.as_put(bucket, member.key, headers))
             count, size_bytes = count + 1, size_bytes + member.size_bytes
         if not count:
             raise S3Error("InvalidRequest", "The archive contains no files.")
-        quota_checks.check(bucket, "", size_bytes, objects=count)
+        quota_checks.check_write(bucket, "", size_bytes, objects=count)
         for member in _members(request, archive, key):
             put = request.as_put(bucket, member.key, headers)
-            _store(put, member, list(archive.checksums))
+            _store_member(put, member, list(archive.checksums))
     finally:
         archive.discard()
-    response = Answer()
+    response = S3Response()
     response["ETag"] = f'"{archive.md5_hex}"'
     return response
 
@@ -68,8 +68,8 @@ def _members(
 ) -> Iterator[archives.Member]:
     return archives.members(
         encrypted_bodies.open_stream(_read_staged(archive), key),
-        prefix=wire_text(request.headers.get(PREFIX, "")),
-        with_directories=not is_on(request.headers, IGNORE_DIRS),
+        prefix=decode_header_utf8(request.headers.get(PREFIX, "")),
+        with_directories=not is_header_true(request.headers, IGNORE_DIRS),
         bytes_max=settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
     )
 
@@ -83,8 +83,8 @@ def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
             yield piece
 
 
-def _store(put: S3Request, member: archives.Member, algorithms: list[str]) -> None:
-    sealing = encryption.begin(put.headers, put.bucket)
-    headers = new_headers(put, sealing)
+def _store_member(put: S3Request, member: archives.Member, algorithms: list[str]) -> None:
+    sealing = encryption.for_new_object(put.headers, put.bucket)
+    headers = new_object_headers(put, sealing)
     body = blobs.stage(member.chunks, algorithms=algorithms, key=sealing.data_key)
     object_writes.put_object(bucket=put.bucket, key=member.key, body=body, headers=headers)

@@ -24,7 +24,7 @@ BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
 
-def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> JobHandler:
+def define_kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> JobHandler:
     """Return a kind of job that is started at this path of a bucket in the REST API."""
 
     def work_in_bucket(turn: Turn[CopyJob]) -> None:
@@ -64,14 +64,14 @@ def delete_all(
         while batch := list(islice(due, BATCH)):
             errors = delete_unchanged(bucket, batch, permanently=permanently)
             for entry, error in zip(batch, errors, strict=True):
-                note(job, entry, error)
+                record_result(job, entry, error)
         job.cursor_key = key_batch[-1][0].key
         if not turn.should_continue():
             return False
     return True
 
 
-def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
+def record_result(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
     """Count a version as done or failed. A retryable error is raised, for the next turn."""
     if error is None:
         job.done_objects += 1

@@ -11,20 +11,20 @@ from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
 from rs3gw.s3.core import log_names, name_checks, xml
 from rs3gw.s3.core.conditional_requests import check_read
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.version_groups import describe_expiration
+from rs3gw.s3.lifecycle.version_groups import add_expiration_header
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.objects.core import part_checksums
-from rs3gw.s3.objects.headers import describe_version, new_headers, request_tags
+from rs3gw.s3.objects.headers import add_new_version_header, new_object_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
-from rs3gw.s3.request import Access, S3Request, checked_version
-from rs3gw.s3.response import iso, xml_answer
+from rs3gw.s3.request import AccessLogEntry, S3Request, checked_version
+from rs3gw.s3.response import iso_date, xml_response
 from rs3gw.storage import blobs, past_versions, selectors
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket
 
 
-def _source_address(request: S3Request, *, plus: str) -> tuple[str, str, str | None]:
+def _parse_copy_source(request: S3Request, *, plus: str) -> tuple[str, str, str | None]:
     """Return bucket, key and version id of `x-amz-copy-source`; `plus` replaces each plus sign."""
     source = request.headers["x-amz-copy-source"]
     path, _, version = source.partition("?versionId=")
@@ -42,8 +42,8 @@ def _source_address(request: S3Request, *, plus: str) -> tuple[str, str, str | N
 def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     """Return the version that a copy reads, and its bucket."""
     # In this header a plus stands for a space, unlike in a path.
-    bucket_name, key, version_id = _source_address(request, plus=" ")
-    snapshot = history_reads.resolve(bucket_name) if PAST_MARK in bucket_name else None
+    bucket_name, key, version_id = _parse_copy_source(request, plus=" ")
+    snapshot = history_reads.resolve_snapshot(bucket_name) if PAST_MARK in bucket_name else None
     bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
     is_logged = access_log_lines.is_logged(bucket)
     if is_logged:
@@ -55,11 +55,13 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     current = request.find_version(bucket, key, version_id)
     if current is None and not snapshot and "+" in request.headers["x-amz-copy-source"]:
         # Some clients, such as minio-js, do not encode a plus in a key.
-        _, key, version_id = _source_address(request, plus="+")
+        _, key, version_id = _parse_copy_source(request, plus="+")
         current = request.find_version(bucket, key, version_id)
     if is_logged and current is not None and not current.is_delete_marker:
         _log_source(request, bucket, key, version_id, current.size_bytes)
-    authorization.require_source(request, authorization.Target(bucket, key, version_id), current)
+    authorization.require_source_access(
+        request, authorization.Target(bucket, key, version_id), current
+    )
     if snapshot:
         past_versions.check_moment(*snapshot)
     if version_id is not None and current is not None and current.is_delete_marker:
@@ -89,10 +91,10 @@ def _log_source(
 ) -> None:
     """Add the source's access log entry; it gets the copy's outcome, also a refusal."""
     name = log_names.SOURCE_NAMES[request.operation]
-    request.accesses = [Access(bucket, name, key, version_id, size_bytes)]
+    request.accesses = [AccessLogEntry(bucket, name, key, version_id, size_bytes)]
 
 
-def describe_source(response: HttpResponse, bucket: Bucket, source: Entry) -> None:
+def add_source_version_header(response: HttpResponse, bucket: Bucket, source: Entry) -> None:
     """Add the header with the id of the copied version."""
     if bucket.versioning:
         response["x-amz-copy-source-version-id"] = source.version_id
@@ -122,11 +124,11 @@ def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> 
     )
 
 
-def _new_checksum(request: S3Request, source: Entry) -> str:
+def _missing_checksum(request: S3Request, source: Entry) -> str:
     """Return the checksum that a copy must have and its source lacks; "" for none."""
     # Only the algorithm counts: clients that send back an object's headers also send its type.
     name = "x-amz-checksum-algorithm"
-    algorithm, _ = part_checksums.requested({name: request.headers.get(name, "")})
+    algorithm, _ = part_checksums.requested_checksum({name: request.headers.get(name, "")})
     has_it = source.checksum_type == part_checksums.FULL_OBJECT and algorithm in source.checksums
     return "" if has_it else algorithm
 
@@ -140,8 +142,8 @@ def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) 
         name.startswith("x-amz-server-side-encryption") or name == "x-amz-website-redirect-location"
         for name in request.headers
     )
-    changes = changes or bool(_new_checksum(request, source))
-    is_from_past = _source_address(request, plus=" ")[0] != request.bucket.name
+    changes = changes or bool(_missing_checksum(request, source))
+    is_from_past = _parse_copy_source(request, plus=" ")[0] != request.bucket.name
     if source.is_latest and not (replaces or changes or is_from_past):
         raise S3Error(
             "InvalidRequest",
@@ -154,34 +156,34 @@ def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) 
 def copy_object(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     source_bucket, source = source_entry(request)
-    sealing = encryption.begin(request.headers, bucket)
-    if _new_checksum(request, source) and source.headers.encryption and not sealing.data_key:
+    sealing = encryption.for_new_object(request.headers, bucket)
+    if _missing_checksum(request, source) and source.headers.encryption and not sealing.data_key:
         # The bytes are written again, so they must be encrypted again.
-        sealing = encryption.begin({encryption.HEADER: encryption.AES256}, bucket)
-    given = new_headers(request, sealing)
+        sealing = encryption.for_new_object({encryption.HEADER: encryption.AES256}, bucket)
+    given = new_object_headers(request, sealing)
     headers = _copied_headers(request, source, given)
     if source.bucket_id == bucket.pk and source.key == request.target.key:
         _check_self_copy(request, source, headers)
-    quota_checks.check(bucket, request.target.key, source.size_bytes)
+    quota_checks.check_write(bucket, request.target.key, source.size_bytes)
     bucket_consistency.preflight(bucket)
     entry = _store_copy(request, source, headers, sealing)
     request.stored_bytes = entry.size_bytes
     body = xml.document(
         "CopyObjectResult",
-        xml.tags(LastModified=iso(entry.last_modified), ETag=f'"{entry.etag}"'),
+        xml.tags(LastModified=iso_date(entry.last_modified), ETag=f'"{entry.etag}"'),
         xml.checksum_tags(entry.checksums),
         xml.tag("ChecksumType", entry.checksum_type) if entry.checksums else "",
     )
-    response = xml_answer(body)
-    describe_version(response, bucket, entry.version_id)
-    describe_expiration(response, bucket, entry)
-    describe_source(response, source_bucket, source)
-    encryption.describe(response, entry.headers.encryption)
+    response = xml_response(body)
+    add_new_version_header(response, bucket, entry.version_id)
+    add_expiration_header(response, bucket, entry)
+    add_source_version_header(response, source_bucket, source)
+    encryption.add_encryption_headers(response, entry.headers.encryption)
     return response
 
 
 def _store_copy(
-    request: S3Request, source: Entry, headers: ObjectHeaders, sealing: encryption.Sealing
+    request: S3Request, source: Entry, headers: ObjectHeaders, sealing: encryption.EncryptionParams
 ) -> Entry:
     """Store a copy that shares the source's bodies, or one whose bytes are written again."""
     bucket, key, condition = request.bucket, request.target.key, write_condition(request.headers)
@@ -189,7 +191,7 @@ def _store_copy(
     source_key = encryption.data_key(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER
     )
-    algorithm = _new_checksum(request, source)
+    algorithm = _missing_checksum(request, source)
     if encryption.CUSTOMER_KIND in (old, new) or (new and not old) or algorithm:
         chunks = bodies.open_body(source, key=source_key)
         algorithms = [algorithm] if algorithm else list(source.checksums)

@@ -25,8 +25,8 @@ from rs3gw.s3.core.conditional_requests import (
 )
 from rs3gw.s3.core.errors import S3Error, status_of
 from rs3gw.s3.objects.tags_locks_and_acls import wants_bypass
-from rs3gw.s3.request import Access, S3Request, checked_version
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.request import AccessLogEntry, S3Request, checked_version
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey, StorageBusy
 
@@ -36,10 +36,10 @@ BATCH_KEYS = 100
 WAIT_SECONDS_MAX = 10.0
 RUN_SECONDS_MAX = 40.0
 # More DeleteObjects at once would not end sooner, and would delay all other requests.
-_turns = threading.BoundedSemaphore(2)
+_bulk_delete_slots = threading.BoundedSemaphore(2)
 
 
-def _check(
+def _check_deletable(
     request: S3Request, version_id: str | None, conditions: DeleteConditions, current: Entry | None
 ) -> None:
     """Refuse a delete whose conditions do not hold, or whose version is locked."""
@@ -64,7 +64,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     bucket, key, version_id = request.bucket, request.target.key, request.version_id
     conditions = DeleteConditions(*map(request.headers.get, DELETE_CONDITIONS))
     is_conditional = conditions != UNCONDITIONAL
-    check = partial(_check, request, version_id, conditions)
+    check = partial(_check_deletable, request, version_id, conditions)
     bucket_consistency.preflight(bucket)
     read_repair.prepare_delete(bucket, key)
     if version_id and request.settings.lock:
@@ -77,7 +77,7 @@ def delete_object(request: S3Request) -> HttpResponse:
         condition=check if is_conditional or version_id else None,
         is_exclusive=is_conditional,
     )
-    response = Answer(status=204)
+    response = S3Response(status=204)
     if deleted.version_id is not None:
         response["x-amz-version-id"] = deleted.version_id
     if deleted.is_delete_marker:
@@ -95,7 +95,7 @@ def delete_objects(request: S3Request) -> HttpResponse:
     items, is_quiet = xml.parse_delete(read_document(request))
     # A request that waits must not keep a connection of the pool.
     release_connections()
-    if not _turns.acquire(timeout=WAIT_SECONDS_MAX):
+    if not _bulk_delete_slots.acquire(timeout=WAIT_SECONDS_MAX):
         raise S3Error(
             "SlowDown", "This node is busy with other deletes. Nothing was deleted. Retry."
         )
@@ -103,18 +103,18 @@ def delete_objects(request: S3Request) -> HttpResponse:
         bucket_consistency.preflight(request.bucket)
         deletes = _delete_all(request, items)
     finally:
-        _turns.release()
+        _bulk_delete_slots.release()
     if access_log_lines.SETTING in request.settings.texts:
-        request.accesses = [_access(request, delete) for delete in deletes]
+        request.accesses = [_access_log_entry(request, delete) for delete in deletes]
     shown = [one for one in deletes if not is_quiet or isinstance(one.result, Rs3gwError)]
-    return xml_answer(xml.document("DeleteResult", *map(_result_xml, shown)))
+    return xml_response(xml.document("DeleteResult", *map(_result_xml, shown)))
 
 
 def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[DeleteRequest]:
     deletes: list[DeleteRequest] = []
     deadline = clock.monotonic() + RUN_SECONDS_MAX
     for start in range(0, len(items), BATCH_KEYS):
-        batch = [_prepare(request, item) for item in items[start : start + BATCH_KEYS]]
+        batch = [_prepare_delete(request, item) for item in items[start : start + BATCH_KEYS]]
         allowed = [delete for delete in batch if delete.result is None]
         try:
             object_writes.delete_objects(request.bucket, allowed)
@@ -132,19 +132,19 @@ def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Del
     ]
 
 
-def _prepare(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
+def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
     """Return a delete for the batch; it has its result if it is refused, or had to run alone."""
     bucket, key, version_id = request.bucket, item.key, item.version_id
     is_conditional = item.conditions != UNCONDITIONAL
-    check = partial(_check, request, version_id, item.conditions)
+    check = partial(_check_deletable, request, version_id, item.conditions)
     delete = DeleteRequest(key, version_id, check if is_conditional or version_id else None)
     try:
         name_checks.check_key(key)
         action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
         target = authorization.Target(bucket, key, version_id, etag=item.conditions.etag)
-        authorization.require(request, action, target)
+        authorization.require_action(request, action, target)
         if version_id and wants_bypass(request):
-            authorization.require(request, "s3:BypassGovernanceRetention", target)
+            authorization.require_action(request, "s3:BypassGovernanceRetention", target)
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
             read_through.seek(bucket, key, is_stored=True, version_id=version_id)
@@ -158,11 +158,11 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
     return delete
 
 
-def _access(request: S3Request, delete: DeleteRequest) -> Access:
+def _access_log_entry(request: S3Request, delete: DeleteRequest) -> AccessLogEntry:
     result = delete.result
     outcome = (status_of(result), result.code) if isinstance(result, Rs3gwError) else (204, "")
     name = log_names.DELETED_KEY
-    return Access(request.bucket, name, delete.key, delete.version_id, outcome=outcome)
+    return AccessLogEntry(request.bucket, name, delete.key, delete.version_id, outcome=outcome)
 
 
 def _result_xml(delete: DeleteRequest) -> str:

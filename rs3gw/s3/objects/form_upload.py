@@ -19,9 +19,13 @@ from rs3gw.s3.core import known_headers, name_checks, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core.form_data import boundary_of, read_form
 from rs3gw.s3.objects.core.form_policy import PostPolicy, parse_post_policy, with_filename
-from rs3gw.s3.objects.headers import describe_checksums, describe_version, new_headers
+from rs3gw.s3.objects.headers import (
+    add_checksum_headers,
+    add_new_version_header,
+    new_object_headers,
+)
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 
 _HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9a-z-]{1,200}")
@@ -76,31 +80,31 @@ def post_object(request: S3Request) -> HttpResponse:
     write = _as_put(request, fields)
     name_checks.check_key(write.target.key)
     sent = {**request.headers, **write.headers}
-    ignored = known_headers.check("PostObject", sent)
-    authorization.check_put(write)
-    ignored_headers.count(ignored)
+    ignored = known_headers.check_headers("PostObject", sent)
+    authorization.authorize_put(write)
+    ignored_headers.count_ignored(ignored)
     if not encryption.CUSTOMER_KEYS.isdisjoint(sent):
         encryption.check_transport(sent, request.environ)
-    sealing = encryption.begin(write.headers, bucket)
-    headers = new_headers(write, sealing)
+    sealing = encryption.for_new_object(write.headers, bucket)
+    headers = new_object_headers(write, sealing)
     quota_checks.check_request(request, write.target.key)
     bucket_consistency.preflight(bucket)
-    body = receive_file(write, _size_checked(form.file, policy), key=sealing.data_key)
+    body = receive_file(write, _enforce_size_range(form.file, policy), key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers
     )
     request.stored_bytes = entry.size_bytes
-    response = _answer(request, fields, entry)
+    response = _success_response(request, fields, entry)
     response["ETag"] = f'"{entry.etag}"'
     response["Location"] = response.get("Location", request.url_of(entry.key))
-    describe_version(response, bucket, entry.version_id)
-    describe_checksums(response, entry)
-    encryption.describe(response, entry.headers.encryption)
+    add_new_version_header(response, bucket, entry.version_id)
+    add_checksum_headers(response, entry)
+    encryption.add_encryption_headers(response, entry.headers.encryption)
     return response
 
 
 @lru_cache(maxsize=1)
-def _slots() -> threading.BoundedSemaphore:
+def _form_slots() -> threading.BoundedSemaphore:
     return threading.BoundedSemaphore(max(1, settings.RS3GW_PROCESS_REQUESTS_MAX // FORMS_SHARE))
 
 
@@ -111,12 +115,12 @@ def unauthenticated_slot() -> Iterator[None]:
     Other requests are authenticated before their body is read. The signature of a form is inside
     its body, so anonymous clients could occupy all threads by sending forms slowly.
     """
-    if not _slots().acquire(blocking=False):
+    if not _form_slots().acquire(blocking=False):
         raise S3Error("SlowDown", "Too many forms are being read. Please reduce your request rate.")
     try:
         yield
     finally:
-        _slots().release()
+        _form_slots().release()
 
 
 def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
@@ -137,7 +141,7 @@ def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
     return request.as_put(request.bucket, fields["key"], headers)
 
 
-def _size_checked(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[bytes]:
+def _enforce_size_range(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[bytes]:
     """Pass a file on, and refuse it as soon as its size is outside the policy's range."""
     size_bytes = 0
     for piece in pieces:
@@ -149,24 +153,24 @@ def _size_checked(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterato
         policy.check_size(size_bytes)
 
 
-def _answer(request: S3Request, fields: Mapping[str, str], entry: Entry) -> HttpResponse:
+def _success_response(request: S3Request, fields: Mapping[str, str], entry: Entry) -> HttpResponse:
     """Return the status, document or redirect that the form asks for."""
     result = {"bucket": request.target.bucket, "key": entry.key, "etag": f'"{entry.etag}"'}
     for name in _REDIRECTS:
-        target = _redirect(fields.get(name, ""), result)
+        target = _redirect_url(fields.get(name, ""), result)
         if target:
-            response: HttpResponse = Answer(status=303)
+            response: HttpResponse = S3Response(status=303)
             response["Location"] = target
             return response
     status = fields.get("success_action_status", "")
     if status == "201":
-        response = xml_answer(_post_response(request.url_of(entry.key), result))
+        response = xml_response(_post_response_xml(request.url_of(entry.key), result))
         response.status_code = 201
         return response
-    return Answer(status=200 if status == "200" else 204)
+    return S3Response(status=200 if status == "200" else 204)
 
 
-def _redirect(url: str, result: Mapping[str, str]) -> str:
+def _redirect_url(url: str, result: Mapping[str, str]) -> str:
     """Return the URL to redirect to, with bucket, key and ETag as its query; "" for none."""
     try:
         target = urlsplit(url)
@@ -178,7 +182,7 @@ def _redirect(url: str, result: Mapping[str, str]) -> str:
     return iri_to_uri(target._replace(query=query).geturl())
 
 
-def _post_response(location: str, found: Mapping[str, str]) -> bytes:
+def _post_response_xml(location: str, found: Mapping[str, str]) -> bytes:
     """Return the document of a 201, which has no namespace."""
     content = xml.tag("Location", location) + "".join(
         xml.tag(name, found[name.lower()]) for name in ("Bucket", "Key", "ETag")

@@ -10,10 +10,10 @@ from rs3gw.s3.buckets.policies_and_acls import new_object_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl_documents import ACL_HEADERS
-from rs3gw.s3.core.storage_classes import STORAGE_CLASSES, restoration
-from rs3gw.s3.encryption import Sealing
-from rs3gw.s3.request import S3Request, wire_text
-from rs3gw.s3.response import Described, http_date
+from rs3gw.s3.core.storage_classes import STORAGE_CLASSES, restore_header
+from rs3gw.s3.encryption import EncryptionParams
+from rs3gw.s3.request import S3Request, decode_header_utf8
+from rs3gw.s3.response import HeaderTarget, http_date
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.models import Bucket
 
@@ -45,14 +45,14 @@ OVERRIDES = {
 }
 
 
-def is_on(headers: Mapping[str, str], name: str) -> bool:
+def is_header_true(headers: Mapping[str, str], name: str) -> bool:
     return headers.get(name, "").strip().lower() == "true"
 
 
-def new_headers(request: S3Request, sealing: Sealing) -> ObjectHeaders:
+def new_object_headers(request: S3Request, sealing: EncryptionParams) -> ObjectHeaders:
     """Return the headers, owner, access control list and lock of a new version."""
     bucket, headers, config = request.bucket, request.headers, request.settings
-    if EXTRACT in headers and is_on(headers, EXTRACT):
+    if EXTRACT in headers and is_header_true(headers, EXTRACT):
         raise S3Error("NotImplemented", f"{EXTRACT} is only supported for PutObject.")
     storage_class = headers.get("x-amz-storage-class", "STANDARD")
     if storage_class not in STORAGE_CLASSES:
@@ -64,7 +64,7 @@ def new_headers(request: S3Request, sealing: Sealing) -> ObjectHeaders:
         found["owner"] = request.caller.owner
     for name, header in SYSTEM_HEADERS.items():
         if headers.get(header):
-            found[name] = _text(headers[header])
+            found[name] = _decode_header_value(headers[header])
     if "content-encoding" in headers:
         encodings = headers["content-encoding"].split(",")
         kept = [item for item in encodings if item.strip().lower() not in ("", "aws-chunked")]
@@ -75,7 +75,7 @@ def new_headers(request: S3Request, sealing: Sealing) -> ObjectHeaders:
         found["lock"] = _new_lock(headers, config.lock)
     return ObjectHeaders.of(
         storage_class=storage_class,
-        metadata=_metadata(headers),
+        metadata=_user_metadata(headers),
         encryption=sealing.description,
         **found,
     )
@@ -93,15 +93,15 @@ def _new_lock(
         return {}
     default = configuration.default
     if default is not None and "mode" not in asked:
-        asked |= {"mode": default.mode, "until": object_lock.date_text(default.until(now))}
+        asked |= {"mode": default.mode, "until": object_lock.format_date(default.until(now))}
     return asked
 
 
-def _metadata(headers: Mapping[str, str]) -> dict[str, str]:
+def _user_metadata(headers: Mapping[str, str]) -> dict[str, str]:
     found, size_bytes = {}, 0
     for header, given in headers.items():
         if header.startswith(META_PREFIX):
-            name, value = header[len(META_PREFIX) :], _plain(_text(given))
+            name, value = header[len(META_PREFIX) :], _decode_rfc2047(_decode_header_value(given))
             found[name] = value
             size_bytes += len(name.encode()) + len(value.encode())
     if size_bytes > METADATA_BYTES_MAX:
@@ -112,11 +112,11 @@ def _metadata(headers: Mapping[str, str]) -> dict[str, str]:
     return found
 
 
-def _text(value: str) -> str:
+def _decode_header_value(value: str) -> str:
     """Decode a header value, and replace what a database cannot store."""
     if value.isascii() and "\0" not in value:
         return value
-    raw = wire_text(value).encode("utf-8", "surrogateescape").replace(b"\0", b" ")
+    raw = decode_header_utf8(value).encode("utf-8", "surrogateescape").replace(b"\0", b" ")
     try:
         return raw.decode()
     except UnicodeDecodeError:
@@ -124,7 +124,7 @@ def _text(value: str) -> str:
         return raw.decode("latin-1")
 
 
-def _plain(text: str) -> str:
+def _decode_rfc2047(text: str) -> str:
     if not text.startswith("=?"):
         return text
     try:
@@ -139,7 +139,7 @@ def request_tags(request: S3Request) -> dict[str, str]:
     return xml.check_new_tags(pairs, tags_max=xml.OBJECT_TAGS_MAX)
 
 
-def _wire(value: str) -> str:
+def _encode_header_value(value: str) -> str:
     """Encode a header value as S3 does: ASCII as it is, other text by RFC 2047."""
     clean = value.replace("\r", " ").replace("\n", " ")
     if clean.isascii():
@@ -147,9 +147,9 @@ def _wire(value: str) -> str:
     return f"=?UTF-8?Q?{quote(clean, safe='', errors='replace').replace('%', '=')}?="
 
 
-def describe(response: Described, entry: Entry) -> None:
+def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
     headers = entry.headers
-    response["Content-Type"] = _wire(headers.content_type)
+    response["Content-Type"] = _encode_header_value(headers.content_type)
     response["ETag"] = f'"{entry.etag}"'
     response["Last-Modified"] = http_date(entry.last_modified)
     response["Accept-Ranges"] = "bytes"
@@ -163,13 +163,13 @@ def describe(response: Described, entry: Entry) -> None:
     }
     for name, value in optional.items():
         if value:
-            response[name] = _wire(value)
+            response[name] = _encode_header_value(value)
     if (shown := headers.tier or headers.storage_class) != "STANDARD":
-        if restored := restoration(shown):
+        if restored := restore_header(shown):
             response["x-amz-restore"] = restored
         response["x-amz-storage-class"] = shown
     for name, value in headers.metadata.items():
-        response[META_PREFIX + name] = _wire(value)
+        response[META_PREFIX + name] = _encode_header_value(value)
     for name, header in LOCK_HEADERS.items():
         if headers.lock.get(name):
             response[header] = headers.lock[name]
@@ -177,7 +177,9 @@ def describe(response: Described, entry: Entry) -> None:
         response["x-amz-tagging-count"] = str(len(headers.tags))
 
 
-def describe_checksums(response: Described, entry: Entry, part: PartInfo | None = None) -> None:
+def add_checksum_headers(
+    response: HeaderTarget, entry: Entry, part: PartInfo | None = None
+) -> None:
     """Add the checksums of an object, or of one of its parts."""
     checksums = entry.checksums if part is None else part.checksums
     for algorithm, value in checksums.items():
@@ -186,20 +188,20 @@ def describe_checksums(response: Described, entry: Entry, part: PartInfo | None 
         response["x-amz-checksum-type"] = entry.checksum_type
 
 
-def apply_overrides(response: Described, request: S3Request) -> None:
+def apply_overrides(response: HeaderTarget, request: S3Request) -> None:
     """Replace headers by `response-*` parameters, as presigned links do."""
     for parameter, header in OVERRIDES.items():
         if parameter in request.query:
-            response[header] = _wire(request.query[parameter])
+            response[header] = _encode_header_value(request.query[parameter])
 
 
-def describe_version(response: Described, bucket: Bucket, version_id: str) -> None:
+def add_new_version_header(response: HeaderTarget, bucket: Bucket, version_id: str) -> None:
     """Add the id of the version that a write created; none while versioning is suspended."""
     if bucket.versioning and version_id != NULL_VERSION:
         response["x-amz-version-id"] = version_id
 
 
-def describe_found_version(response: Described, bucket: Bucket, version_id: str) -> None:
+def add_version_header(response: HeaderTarget, bucket: Bucket, version_id: str) -> None:
     """Add the id of the version that a request found, if the bucket has or had versions."""
     if bucket.versioning or version_id != NULL_VERSION:
         response["x-amz-version-id"] = version_id

@@ -26,7 +26,7 @@ _BUCKET_OPERATIONS = {
 }
 
 
-def resolve(name: str) -> tuple[Bucket, datetime] | None:
+def resolve_snapshot(name: str) -> tuple[Bucket, datetime] | None:
     """Return the bucket and the time that a name encodes; None for an ordinary name."""
     # An earlier release may have created a bucket with such a name.
     if selectors.find_bucket(name) is not None:
@@ -41,9 +41,9 @@ def resolve(name: str) -> tuple[Bucket, datetime] | None:
 
 def authorize(request: S3Request, operation: str) -> None:
     """Point a request to the real bucket and the version of that time, and check permissions."""
-    snapshot = None if operation == "CreateBucket" else resolve(request.target.bucket)
+    snapshot = None if operation == "CreateBucket" else resolve_snapshot(request.target.bucket)
     if snapshot is None:
-        authorization.check(request, operation)
+        authorization.authorize(request, operation)
         return
     request.bucket, request.as_of = bucket, moment = snapshot
     if operation in _OBJECT_OPERATIONS:
@@ -55,7 +55,7 @@ def authorize(request: S3Request, operation: str) -> None:
             f"This is a read-only view of {bucket.name}: you can list and download objects. "
             f"Send {operation} to {bucket.name}.",
         )
-    authorization.check(request, _BUCKET_OPERATIONS.get(operation, operation))
+    authorization.authorize(request, _BUCKET_OPERATIONS.get(operation, operation))
     past_versions.check_moment(bucket, moment)
 
 
@@ -65,7 +65,7 @@ def version_at(request: S3Request, target: Target, moment: datetime) -> str:
     read_repair.prepare_read(bucket, key, is_behind=request.is_behind)
     entry = past_versions.entry_at(bucket, key, moment)
     if entry is None or target.version_id not in (None, entry.version_id):
-        authorization.require(request, "s3:ListBucketVersions", Target(bucket, prefix=key))
+        authorization.require_action(request, "s3:ListBucketVersions", Target(bucket, prefix=key))
         past_versions.check_moment(bucket, moment)
         raise NoSuchKey
     return entry.version_id

@@ -19,9 +19,9 @@ from rs3gw.s3 import authorization
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import listed_class
-from rs3gw.s3.lifecycle.version_groups import changes_classes, with_storage_classes
+from rs3gw.s3.lifecycle.version_groups import has_transitions, with_storage_classes
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import iso, owner_xml, xml_answer
+from rs3gw.s3.response import iso_date, owner_xml, xml_response
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.key_order import Page
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry
@@ -34,14 +34,14 @@ HOUR_MS, MINUTE_MS = 3_600_000, 60_000
 # About two years.
 HOURS_MAX = 16_384
 NO_CHECKSUMS = "{}"
-_DATED = f'"{MODIFIED_MS}":'
+_DATE_KEY = f'"{MODIFIED_MS}":'
 _TWO_DIGITS = [f"{number:02}" for number in range(60)]
 _XML_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 
 def list_buckets(request: S3Request) -> HttpResponse:
     prefix, region = request.query.get("prefix", ""), request.query.get("bucket-region", "")
-    limit = number(request, "max-buckets", BUCKETS_MAX, BUCKETS_MAX, least=1, most=BUCKETS_MAX)
+    limit = query_int(request, "max-buckets", BUCKETS_MAX, BUCKETS_MAX, least=1, most=BUCKETS_MAX)
     after = _parse_token(request.query.get("continuation-token", ""))
     found = [
         bucket
@@ -51,31 +51,32 @@ def list_buckets(request: S3Request) -> HttpResponse:
     shown = found[:limit]
     items = "".join(
         xml.element(
-            "Bucket", xml.tags(Name=b.name, CreationDate=iso(b.created_at), BucketRegion=b.region)
+            "Bucket",
+            xml.tags(Name=b.name, CreationDate=iso_date(b.created_at), BucketRegion=b.region),
         )
         for b in shown
     )
-    token = _token(shown[-1].name) if len(found) > limit else None
+    token = _encode_token(shown[-1].name) if len(found) > limit else None
     body = xml.document(
         "ListAllMyBucketsResult",
         owner_xml(request.caller.owner),
         f"<Buckets>{items}</Buckets>",
         xml.tags(ContinuationToken=token, Prefix=prefix or None),
     )
-    return xml_answer(body)
+    return xml_response(body)
 
 
-def number(
+def query_int(
     request: S3Request, name: str, default: int, cut: int, *, least: int = 0, most: int = NUMBER_MAX
 ) -> int:
     """Return a whole number of the query, but at most `cut`."""
     text = request.query.get(name, "")
     if not text:
         return default
-    return min(whole_number(name, text, least=least, most=most), cut)
+    return min(parse_int_argument(name, text, least=least, most=most), cut)
 
 
-def whole_number(name: str, text: str, *, least: int = 0, most: int = NUMBER_MAX) -> int:
+def parse_int_argument(name: str, text: str, *, least: int = 0, most: int = NUMBER_MAX) -> int:
     number = parse_count(text)
     if number is None or not least <= number <= most:
         raise S3Error(
@@ -93,7 +94,7 @@ def encoding_of(request: S3Request) -> str:
     return encoding
 
 
-def _token(text: str) -> str:
+def _encode_token(text: str) -> str:
     return base64.urlsafe_b64encode(text.encode()).decode()
 
 
@@ -113,7 +114,7 @@ def list_objects(request: S3Request) -> HttpResponse:
         raise S3Error("InvalidArgument", "list-type must be 2")
     is_v2 = version == "2"
     encoding = encoding_of(request)
-    limit = number(request, "max-keys", KEYS_MAX, KEYS_MAX)
+    limit = query_int(request, "max-keys", KEYS_MAX, KEYS_MAX)
     token = query.get("continuation-token") if is_v2 else None
     if token == "":
         raise S3Error("InvalidArgument", "The continuation token provided is incorrect")
@@ -134,7 +135,7 @@ def list_objects(request: S3Request) -> HttpResponse:
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
         lines = list(map(Listed.of, page.entries))
-    elif has_metadata or changes_classes(bucket):
+    elif has_metadata or has_transitions(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
         lines = list(map(Listed.of, with_storage_classes(bucket, page.entries)))
@@ -142,11 +143,11 @@ def list_objects(request: S3Request) -> HttpResponse:
         page = listing.list_lines(**where)
         lines = page.entries
     if has_metadata:
-        elements = (contents([line], encoding, owner) for line in lines)
+        elements = (contents_xml([line], encoding, owner) for line in lines)
         objects = "".join(map(partial(_with_metadata, request), page.entries, elements))
     else:
-        objects = contents(lines, encoding, owner)
-    head = _head_v2 if is_v2 else _head_v1
+        objects = contents_xml(lines, encoding, owner)
+    head = _pagination_xml_v2 if is_v2 else _pagination_xml_v1
     body = xml.document(
         "ListBucketResult",
         xml.tag("Name", request.target.bucket),
@@ -154,9 +155,9 @@ def list_objects(request: S3Request) -> HttpResponse:
         head(request, page, encoding),
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
         objects,
-        groups_xml(page.common_prefixes, encoding) if page.common_prefixes else "",
+        common_prefixes_xml(page.common_prefixes, encoding) if page.common_prefixes else "",
     )
-    return xml_answer(body)
+    return xml_response(body)
 
 
 def page_xml(request: S3Request, limit_name: str, limit: int, *, is_truncated: bool) -> str:
@@ -168,21 +169,21 @@ def page_xml(request: S3Request, limit_name: str, limit: int, *, is_truncated: b
     return elements + xml.tag("EncodingType", encoding) if encoding else elements
 
 
-def _head_v1(request: S3Request, page: Page[Any], encoding: str) -> str:
+def _pagination_xml_v1(request: S3Request, page: Page[Any], encoding: str) -> str:
     head = xml.key_tag("Marker", request.query.get("marker", ""), encoding)
     if page.is_truncated and request.query.get("delimiter"):
         head += xml.key_tag("NextMarker", page.next_start_after, encoding)
     return head
 
 
-def _head_v2(request: S3Request, page: Page[Any], encoding: str) -> str:
+def _pagination_xml_v2(request: S3Request, page: Page[Any], encoding: str) -> str:
     head = xml.tag("KeyCount", page.item_count())
     if start_after := request.query.get("start-after"):
         head += xml.key_tag("StartAfter", start_after, encoding)
     if token := request.query.get("continuation-token"):
         head += xml.tag("ContinuationToken", token)
     if page.is_truncated:
-        head += xml.tag("NextContinuationToken", _token(page.next_start_after))
+        head += xml.tag("NextContinuationToken", _encode_token(page.next_start_after))
     return head
 
 
@@ -191,7 +192,7 @@ def list_versions(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     query = request.query
     encoding = encoding_of(request)
-    limit = number(request, "max-keys", KEYS_MAX, KEYS_MAX)
+    limit = query_int(request, "max-keys", KEYS_MAX, KEYS_MAX)
     key_marker, version_marker = query.get("key-marker", ""), query.get("version-id-marker", "")
     if version_marker and not key_marker:
         raise S3Error(
@@ -211,7 +212,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         more = xml.key_tag("NextKeyMarker", page.next_key_marker, encoding)
         more += xml.tag("NextVersionIdMarker", page.next_version_marker)
     elements = [
-        _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
+        _version_xml(entry, encoding, owner(entry.headers.owner or bucket.owner))
         for entry in with_storage_classes(bucket, page.entries)
     ]
     if query.get("metadata") == "true":
@@ -225,19 +226,19 @@ def list_versions(request: S3Request) -> HttpResponse:
         more,
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
         *elements,
-        groups_xml(page.common_prefixes, encoding),
+        common_prefixes_xml(page.common_prefixes, encoding),
     )
-    return xml_answer(body)
+    return xml_response(body)
 
 
-def groups_xml(prefixes: Iterable[str], encoding: str) -> str:
+def common_prefixes_xml(prefixes: Iterable[str], encoding: str) -> str:
     return "".join(
         f"<CommonPrefixes><Prefix>{xml.key_text(group, encoding)}</Prefix></CommonPrefixes>"
         for group in prefixes
     )
 
 
-def _version(entry: Entry, encoding: str, owner: str) -> str:
+def _version_xml(entry: Entry, encoding: str, owner: str) -> str:
     element = "DeleteMarker" if entry.is_delete_marker else "Version"
     details = ""
     if not entry.is_delete_marker:
@@ -246,7 +247,7 @@ def _version(entry: Entry, encoding: str, owner: str) -> str:
         details = (
             f"<ETag>&quot;{entry.etag}&quot;</ETag>"
             f"{checksum}<Size>{entry.size_bytes}</Size>"
-            f"<StorageClass>{xml.text(shown)}</StorageClass>"
+            f"<StorageClass>{xml.escape_text(shown)}</StorageClass>"
         )
     return (
         f"<{element}><Key>{xml.key_text(entry.key, encoding)}</Key>"
@@ -257,7 +258,7 @@ def _version(entry: Entry, encoding: str, owner: str) -> str:
     )
 
 
-def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
+def contents_xml(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
     """Return the objects of a page as XML.
 
     A page has up to a thousand objects, so what many of them share is made once.
@@ -274,13 +275,14 @@ def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
         owner = owner_xml(found.get("owner") or bucket_owner) if bucket_owner else ""
         return f"{owner}{xml.tag('StorageClass', shown)}"
 
+    shift = hlc.LOGICAL_BITS
     keys = xml.key_texts([line[0] for line in lines], encoding)
     return "".join(
         [
             f"<Contents><Key>{key}</Key><LastModified>"
-            f"{iso_ms(_date(headers, stamp) if _DATED in headers else stamp >> hlc.LOGICAL_BITS)}"
+            f"{iso_ms(_source_ms(headers, stamp) if _DATE_KEY in headers else stamp >> shift)}"
             f"</LastModified><ETag>&quot;{etag}&quot;</ETag>"
-            f"{'' if checksums == NO_CHECKSUMS else _checksum(checksums, kind)}"
+            f"{'' if checksums == NO_CHECKSUMS else _stored_checksum_xml(checksums, kind)}"
             f"<Size>{size_bytes}</Size>{rest(headers)}</Contents>"
             for key, (_, etag, size_bytes, stamp, headers, checksums, kind, _) in zip(
                 keys, lines, strict=True
@@ -289,24 +291,24 @@ def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
     )
 
 
-def _date(headers: str, stamp: int) -> int:
+def _source_ms(headers: str, stamp: int) -> int:
     """Return the date that an imported object had at its source, in milliseconds."""
     return int(json.loads(headers).get("imported", {}).get(MODIFIED_MS, hlc.physical_ms(stamp)))
 
 
 def iso_ms(milliseconds: int) -> str:
-    """Do `response.iso` for milliseconds since 1970, faster."""
+    """Do `response.iso_date` for milliseconds since 1970, faster."""
     hour, rest = divmod(milliseconds, HOUR_MS)
     minute, rest = divmod(rest, MINUTE_MS)
-    return f"{_hour(hour)}{_TWO_DIGITS[minute]}:{_TWO_DIGITS[rest // 1000]}.000Z"
+    return f"{_hour_prefix(hour)}{_TWO_DIGITS[minute]}:{_TWO_DIGITS[rest // 1000]}.000Z"
 
 
 @lru_cache(maxsize=HOURS_MAX)
-def _hour(number: int) -> str:
+def _hour_prefix(number: int) -> str:
     return f"{datetime.fromtimestamp(number * 3600, UTC):%Y-%m-%dT%H:}"
 
 
-def _checksum(checksums: str, kind: str) -> str:
+def _stored_checksum_xml(checksums: str, kind: str) -> str:
     # JSON without a parser: names and values contain no quotation marks.
     return checksum_xml(tuple(checksums.split('"')[1::4]), kind)
 
@@ -330,7 +332,7 @@ def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
     request.remember(entry, version_id)
     headers, added = entry.headers, ""
     with suppress(S3Error):
-        authorization.require(request, f"s3:GetObject{suffix}", target)
+        authorization.require_action(request, f"s3:GetObject{suffix}", target)
         # HeadObject shows the metadata of an SSE-C object only to those who have its key.
         shown = {} if "key_md5" in headers.encryption else headers.metadata
         pairs = [
@@ -339,7 +341,7 @@ def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
         added += xml.element("UserMetadata", xml.tag("content-type", headers.content_type), *pairs)
     if headers.tags:
         with suppress(S3Error):
-            authorization.require(request, f"s3:GetObject{suffix}Tagging", target)
+            authorization.require_action(request, f"s3:GetObject{suffix}Tagging", target)
             added += xml.tag("UserTags", urlencode(headers.tags))
     content, _, end = element.rpartition("</")
     return f"{content}{added}</{end}"

@@ -49,14 +49,14 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     if bucket_owners.owner_at(target.name, started_ms, account) != target.owner:
         turn.finish(f"{target.name} was deleted, and another account has its name now.")
         return
-    for entry in _remaining(job, bucket):
+    for entry in _remaining_entries(job, bucket):
         key = job.options["to_prefix"] + entry.key[len(job.key) :]
         try:
             if entry.last_modified <= job.started_at:
                 move_object(bucket, entry, target, key, started_at=job.started_at)
-                bulk_jobs.note(job, entry)
+                bulk_jobs.record_result(job, entry)
         except Rs3gwError as error:
-            bulk_jobs.note(job, entry, error)
+            bulk_jobs.record_result(job, entry, error)
         job.cursor_key = entry.key
         if not turn.should_continue():
             return
@@ -64,18 +64,18 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
 
 
 def delete_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
-    if bulk_jobs.delete_all(turn, bucket, _remaining(turn.job, bucket)):
+    if bulk_jobs.delete_all(turn, bucket, _remaining_entries(turn.job, bucket)):
         turn.finish(f"{turn.job.left:,} could not be deleted." if turn.job.left else "")
 
 
-def _remaining(job: CopyJob, bucket: Bucket) -> Iterator[Entry]:
+def _remaining_entries(job: CopyJob, bucket: Bucket) -> Iterator[Entry]:
     selection = Selection(bucket, job.key, job.options["names"])
     if not job.total_objects:
         job.total_objects, job.total_bytes = selection.count()
     return selection.entries(job.cursor_key)
 
 
-class _CopiedAlready(Rs3gwError):
+class _AlreadyCopied(Rs3gwError):
     """The job was interrupted between the copy and the delete."""
 
 
@@ -87,20 +87,20 @@ def move_object(
     bucket_consistency.preflight(target)
     read_repair.prepare_read(target, key)
     if target.pk != bucket.pk:
-        quota_checks.check(target, key, entry.size_bytes)
+        quota_checks.check_write(target, key, entry.size_bytes)
 
     def check_free(current: Entry | None) -> None:
         if current is None:
             return
         if current.etag == entry.etag and current.last_modified >= started_at:
-            raise _CopiedAlready("The copy already exists.")
+            raise _AlreadyCopied("The copy already exists.")
         raise ControlError("An object with the new name already exists.")
 
     headers = replace(entry.headers, lock=admin_actions.default_lock(target))
     if target.pk != bucket.pk:
         headers = replace(headers, owner=target.owner, acl={})
-    sealing = encryption.begin({}, target)
-    with suppress(_CopiedAlready):
+    sealing = encryption.for_new_object({}, target)
+    with suppress(_AlreadyCopied):
         if sealing.data_key and not headers.encryption and target.pk != bucket.pk:
             body = blobs.stage(bodies.open_body(entry), key=sealing.data_key)
             headers = replace(headers, encryption=sealing.description, imported={})

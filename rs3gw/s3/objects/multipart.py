@@ -11,18 +11,24 @@ from replication.log.errors import WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
-from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive
+from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive_body
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.condition_keys import UPLOAD_HEADERS
 from rs3gw.s3.core.ranges import parse_part_range
-from rs3gw.s3.objects.copy import describe_source, source_entry
+from rs3gw.s3.objects.copy import add_source_version_header, source_entry
 from rs3gw.s3.objects.core import part_checksums
-from rs3gw.s3.objects.headers import describe_version, new_headers
-from rs3gw.s3.objects.list_operations import NUMBER_MAX, encoding_of, groups_xml, number, page_xml
-from rs3gw.s3.objects.put import WRITE_CONDITIONS, check_early, write_condition
+from rs3gw.s3.objects.headers import add_new_version_header, new_object_headers
+from rs3gw.s3.objects.list_operations import (
+    NUMBER_MAX,
+    common_prefixes_xml,
+    encoding_of,
+    page_xml,
+    query_int,
+)
+from rs3gw.s3.objects.put import WRITE_CONDITIONS, precheck_condition, write_condition
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, iso, owner_xml, xml_answer
+from rs3gw.s3.response import S3Response, iso_date, owner_xml, xml_response
 from rs3gw.storage import blobs, uploads
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.objects import PartInfo
@@ -36,22 +42,22 @@ COMPLETE_BYTES_MAX = 8 * 2**20
 GROUP_END = chr(key_order.CODE_POINT_MAX) * 4
 
 
-def _upload_of(request: S3Request) -> MultipartUpload:
+def _requested_upload(request: S3Request) -> MultipartUpload:
     upload_id = request.query.get("uploadId", "")
     return multipart_uploads.find_upload(request.bucket, request.target.key, upload_id)
 
 
-def create(request: S3Request) -> HttpResponse:
+def create_upload(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     if bucket.writes_held_for:
         raise WritesHeld(bucket.writes_held_for)
-    algorithm, kind = part_checksums.requested(request.headers)
-    sealing = encryption.begin(request.headers, bucket)
+    algorithm, kind = part_checksums.requested_checksum(request.headers)
+    sealing = encryption.for_new_object(request.headers, bucket)
     quota_checks.check_new_upload(bucket, request.target.key)
     # MinIO's clients send the condition of an upload only here, not with its completion.
     conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
     if condition := write_condition(conditions):
-        check_early(request, condition)
+        precheck_condition(request, condition)
     # Policies judge the parts and the completion by these headers too.
     for name in UPLOAD_HEADERS & request.headers.keys():
         conditions[name] = request.headers[name].replace("\0", " ")
@@ -59,7 +65,7 @@ def create(request: S3Request) -> HttpResponse:
         bucket=bucket,
         new=uploads.NewUpload(
             key=request.target.key,
-            headers=new_headers(request, sealing),
+            headers=new_object_headers(request, sealing),
             owner=request.caller.owner or bucket.owner,
             checksum_algorithm=algorithm,
             checksum_type=kind,
@@ -70,15 +76,15 @@ def create(request: S3Request) -> HttpResponse:
         "InitiateMultipartUploadResult",
         xml.tags(Bucket=bucket.name, Key=upload.key, UploadId=upload.upload_id),
     )
-    response = xml_answer(body)
-    encryption.describe(response, sealing.description)
+    response = xml_response(body)
+    encryption.add_encryption_headers(response, sealing.description)
     if algorithm:
         response["x-amz-checksum-algorithm"] = algorithm.upper()
         response["x-amz-checksum-type"] = kind
     return response
 
 
-def _owner(upload: MultipartUpload) -> str:
+def _object_owner(upload: MultipartUpload) -> str:
     """Return the owner of the future object, who may differ from the upload's initiator."""
     return str(upload.headers.get("owner") or upload.owner)
 
@@ -94,7 +100,7 @@ def _part_number(request: S3Request) -> int:
 
 def put_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
-    upload = _upload_of(request)
+    upload = _requested_upload(request)
     quota_checks.check_part(
         request.bucket, upload, part_number, quota_checks.declared_bytes(request)
     )
@@ -102,11 +108,11 @@ def put_part(request: S3Request) -> HttpResponse:
     part_checksums.check_declared(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
-    body = receive(request, key=key, algorithm=algorithm)
+    body = receive_body(request, key=key, algorithm=algorithm)
     part = uploads.put_part(upload=upload, number=part_number, body=body)
-    response = Answer()
+    response = S3Response()
     response["ETag"] = f'"{part.etag}"'
-    encryption.describe(response, sealed)
+    encryption.add_encryption_headers(response, sealed)
     for name, value in part.checksums.items():
         response[f"x-amz-checksum-{name}"] = value
     return response
@@ -114,7 +120,7 @@ def put_part(request: S3Request) -> HttpResponse:
 
 def copy_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
-    upload = _upload_of(request)
+    upload = _requested_upload(request)
     source_bucket, source = source_entry(request)
     header = request.headers.get("x-amz-copy-source-range")
     start, length = 0, source.size_bytes
@@ -131,10 +137,12 @@ def copy_part(request: S3Request) -> HttpResponse:
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
     part = uploads.put_part(upload=upload, number=part_number, body=body)
     request.stored_bytes = length
-    result = xml.tags(LastModified=iso(part.uploaded_at), ETag=f'"{part.etag}"')
-    response = xml_answer(xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums)))
-    describe_source(response, source_bucket, source)
-    encryption.describe(response, sealed)
+    result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.etag}"')
+    response = xml_response(
+        xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums))
+    )
+    add_source_version_header(response, source_bucket, source)
+    encryption.add_encryption_headers(response, sealed)
     return response
 
 
@@ -145,12 +153,12 @@ def _without_checksums(request: S3Request) -> S3Request:
     return replace(request, headers=kept)
 
 
-def complete(request: S3Request) -> HttpResponse:
+def complete_upload(request: S3Request) -> HttpResponse:
     """Complete an upload; a repeated request gets the same response."""
     document = read_document(_without_checksums(request), bytes_max=COMPLETE_BYTES_MAX)
     named = xml.parse_complete(document)
     try:
-        upload = _upload_of(request)
+        upload = _requested_upload(request)
         result = _complete(request, upload, named)
     except NoSuchUpload:
         before = multipart_uploads.previous_completion(
@@ -162,14 +170,14 @@ def complete(request: S3Request) -> HttpResponse:
         if before is None:
             raise
         result = before
-    response = xml_answer(_completed_xml(request, result))
-    describe_version(response, request.bucket, result["version_id"])
-    encryption.describe(response, result["encryption"])
+    response = xml_response(_completed_xml(request, result))
+    add_new_version_header(response, request.bucket, result["version_id"])
+    encryption.add_encryption_headers(response, result["encryption"])
     return response
 
 
 def _complete(
-    request: S3Request, upload: MultipartUpload, named: list[xml.NamedPart]
+    request: S3Request, upload: MultipartUpload, named: list[xml.CompletedPart]
 ) -> Mapping[str, Any]:
     def checksums(parts: tuple[PartInfo, ...]) -> tuple[Mapping[str, str], str]:
         part_checksums.check_size(request.headers, parts)
@@ -177,7 +185,7 @@ def _complete(
             request.bucket, upload, sum(part.size_bytes for part in parts)
         )
         part_checksums.check_parts(upload.checksum_algorithm, parts, [p.checksums for p in named])
-        return part_checksums.of_whole(
+        return part_checksums.object_checksum(
             upload.checksum_algorithm, upload.checksum_type, parts, request.headers
         )
 
@@ -216,19 +224,19 @@ def _completed_xml(request: S3Request, result: Mapping[str, Any]) -> bytes:
     )
 
 
-def abort(request: S3Request) -> HttpResponse:
-    multipart_uploads.abort_upload(upload=_upload_of(request))
-    quota_checks.forget_bucket(request.bucket)
-    return Answer(status=204)
+def abort_upload(request: S3Request) -> HttpResponse:
+    multipart_uploads.abort_upload(upload=_requested_upload(request))
+    quota_checks.invalidate_usage(request.bucket)
+    return S3Response(status=204)
 
 
 def list_parts(request: S3Request) -> HttpResponse:
     """List the parts that all nodes have received."""
-    upload = _upload_of(request)
+    upload = _requested_upload(request)
     sealed = upload.headers.get("encryption", {})
     encryption.check_upload_key(sealed, request.headers, is_needed=False)
-    limit = number(request, "max-parts", PAGE_MAX, PAGE_MAX)
-    after = number(request, "part-number-marker", 0, NUMBER_MAX)
+    limit = query_int(request, "max-parts", PAGE_MAX, PAGE_MAX)
+    after = query_int(request, "part-number-marker", 0, NUMBER_MAX)
     gathered = multipart_uploads.gather_parts(upload.upload_id)
     if gathered.ended is not None:
         raise NoSuchUpload
@@ -238,7 +246,7 @@ def list_parts(request: S3Request) -> HttpResponse:
         "ListPartsResult",
         xml.tags(Bucket=request.target.bucket, Key=upload.key, UploadId=upload.upload_id),
         owner_xml(upload.owner, "Initiator"),
-        owner_xml(_owner(upload)),
+        owner_xml(_object_owner(upload)),
         xml.tag("StorageClass", upload.headers.get("storage_class", "STANDARD")),
         xml.tag("PartNumberMarker", after),
         xml.tag("NextPartNumberMarker", shown[-1].number if shown else after),
@@ -246,9 +254,9 @@ def list_parts(request: S3Request) -> HttpResponse:
         # Never true for an empty page, or clients would ask for it forever.
         xml.tag("IsTruncated", str(0 < limit < len(remaining)).lower()),
         _algorithm_xml(upload),
-        *(_part(part, iso(gathered.uploaded_at[part.number])) for part in shown),
+        *(_part_xml(part, iso_date(gathered.uploaded_at[part.number])) for part in shown),
     )
-    return xml_answer(body)
+    return xml_response(body)
 
 
 def _algorithm_xml(upload: MultipartUpload) -> str:
@@ -256,7 +264,7 @@ def _algorithm_xml(upload: MultipartUpload) -> str:
     return algorithm and xml.tags(ChecksumAlgorithm=algorithm, ChecksumType=upload.checksum_type)
 
 
-def _part(part: PartInfo, uploaded_at: str) -> str:
+def _part_xml(part: PartInfo, uploaded_at: str) -> str:
     checksums = xml.checksum_tags(part.checksums)
     return (
         f"<Part>{xml.tag('PartNumber', part.number)}{xml.tag('LastModified', uploaded_at)}"
@@ -268,12 +276,12 @@ def list_uploads(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     query = request.query
     encoding = encoding_of(request)
-    limit = number(request, "max-uploads", PAGE_MAX, PAGE_MAX)
+    limit = query_int(request, "max-uploads", PAGE_MAX, PAGE_MAX)
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     key_marker = query.get("key-marker", "")
     page: key_order.Page[MultipartUpload] = key_order.Page(keys_max=limit)
     id_marker = query.get("upload-id-marker", "") if key_marker else ""
-    _fill(bucket, page, prefix, delimiter, key_marker, id_marker)
+    _fill_page(bucket, page, prefix, delimiter, key_marker, id_marker)
     last = page.entries[-1] if page.entries else None
     more = ""
     if page.is_truncated:
@@ -288,13 +296,13 @@ def list_uploads(request: S3Request) -> HttpResponse:
         more,
         xml.key_tag("Prefix", prefix, encoding),
         page_xml(request, "MaxUploads", limit, is_truncated=page.is_truncated),
-        *(_upload(upload, encoding) for upload in page.entries),
-        groups_xml(page.common_prefixes, encoding),
+        *(_upload_xml(upload, encoding) for upload in page.entries),
+        common_prefixes_xml(page.common_prefixes, encoding),
     )
-    return xml_answer(body)
+    return xml_response(body)
 
 
-def _fill(
+def _fill_page(
     bucket: Bucket,
     page: key_order.Page[MultipartUpload],
     prefix: str,
@@ -325,11 +333,11 @@ def _fill(
             key_marker, id_marker = seen_group + GROUP_END, ""
 
 
-def _upload(upload: MultipartUpload, encoding: str) -> str:
+def _upload_xml(upload: MultipartUpload, encoding: str) -> str:
     storage_class = upload.headers.get("storage_class", "STANDARD")
     return (
         f"<Upload><Key>{xml.key_text(upload.key, encoding)}</Key>"
         f"{xml.tag('UploadId', upload.upload_id)}{owner_xml(upload.owner, 'Initiator')}"
-        f"{owner_xml(_owner(upload))}{xml.tag('StorageClass', storage_class)}"
-        f"{xml.tag('Initiated', iso(upload.initiated_at))}{_algorithm_xml(upload)}</Upload>"
+        f"{owner_xml(_object_owner(upload))}{xml.tag('StorageClass', storage_class)}"
+        f"{xml.tag('Initiated', iso_date(upload.initiated_at))}{_algorithm_xml(upload)}</Upload>"
     )

@@ -8,19 +8,19 @@ from replication.log.writes import bucket_consistency, object_writes
 from replication.regions.importing import read_through
 from replication.repair import read_repair
 from rs3gw.s3 import encryption, quota_checks
-from rs3gw.s3.body import receive
+from rs3gw.s3.body import receive_body
 from rs3gw.s3.core.conditional_requests import check_write
-from rs3gw.s3.lifecycle.version_groups import describe_expiration
+from rs3gw.s3.lifecycle.version_groups import add_expiration_header
 from rs3gw.s3.objects import archive_upload
 from rs3gw.s3.objects.headers import (
     EXTRACT,
-    describe_checksums,
-    describe_version,
-    is_on,
-    new_headers,
+    add_checksum_headers,
+    add_new_version_header,
+    is_header_true,
+    new_object_headers,
 )
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer
+from rs3gw.s3.response import S3Response
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 
@@ -38,7 +38,7 @@ def write_condition(headers: Mapping[str, str]) -> Callable[[Entry | None], None
     return check
 
 
-def check_early(request: S3Request, condition: Callable[[Entry | None], None]) -> None:
+def precheck_condition(request: S3Request, condition: Callable[[Entry | None], None]) -> None:
     """Refuse a write whose condition fails already, before the client sends its bytes."""
     bucket, key = request.bucket, request.target.key
     read_repair.prepare_condition(bucket, key)
@@ -47,29 +47,29 @@ def check_early(request: S3Request, condition: Callable[[Entry | None], None]) -
 
 
 def put_object(request: S3Request) -> HttpResponse:
-    if EXTRACT in request.headers and is_on(request.headers, EXTRACT):
-        return archive_upload.extract(request)
+    if EXTRACT in request.headers and is_header_true(request.headers, EXTRACT):
+        return archive_upload.extract_archive(request)
     bucket = request.bucket
     quota_checks.check_request(request)
-    config, sealing = request.settings, encryption.PLAIN
+    config, sealing = request.settings, encryption.UNENCRYPTED
     if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
-        sealing = encryption.begin(request.headers, bucket)
-    headers = new_headers(request, sealing)
+        sealing = encryption.for_new_object(request.headers, bucket)
+    headers = new_object_headers(request, sealing)
     condition = write_condition(request.headers)
     bucket_consistency.preflight(bucket)
     if condition is not None:
-        check_early(request, condition)
-    body = receive(request, key=sealing.data_key)
+        precheck_condition(request, condition)
+    body = receive_body(request, key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=request.target.key, body=body, headers=headers, condition=condition
     )
     found = {"ETag": f'"{entry.etag}"'}
     if bucket.versioning:
-        describe_version(found, bucket, entry.version_id)
+        add_new_version_header(found, bucket, entry.version_id)
     if "lifecycle" in config.texts:
-        describe_expiration(found, bucket, entry)
+        add_expiration_header(found, bucket, entry)
     if entry.checksums:
-        describe_checksums(found, entry)
+        add_checksum_headers(found, entry)
     if entry.headers.encryption:
-        encryption.describe(found, entry.headers.encryption)
-    return Answer(headers=found)
+        encryption.add_encryption_headers(found, entry.headers.encryption)
+    return S3Response(headers=found)

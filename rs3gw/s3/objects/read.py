@@ -12,89 +12,89 @@ from replication.regions.serving import remote_reads
 from replication.regions.sync_status import version_status
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
-from rs3gw.s3.core.conditional_requests import READ_CONDITIONS, check_read, is_range_wanted
+from rs3gw.s3.core.conditional_requests import READ_CONDITIONS, check_read, if_range_matches
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
-from rs3gw.s3.lifecycle.version_groups import describe_expiration, with_storage_classes
+from rs3gw.s3.lifecycle.version_groups import add_expiration_header, with_storage_classes
 from rs3gw.s3.objects.headers import (
+    add_checksum_headers,
+    add_object_headers,
+    add_version_header,
     apply_overrides,
-    describe,
-    describe_checksums,
-    describe_found_version,
 )
-from rs3gw.s3.objects.list_operations import whole_number
+from rs3gw.s3.objects.list_operations import parse_int_argument
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, Described, add_headers, http_date, xml_answer
+from rs3gw.s3.response import HeaderTarget, S3Response, add_headers, http_date, xml_response
 from rs3gw.storage.core.objects import Entry, PartInfo
 from rs3gw.storage.uploads import PART_NUMBER_MAX
 
 OBJECT_ATTRIBUTES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
 
 # RFC 9110, section 15.4.5.
-RENEWED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
+NOT_MODIFIED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 
 
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
     if read_through.is_at_source(entry) and not request.served_from:
         entry = read_through.fetch(request.bucket, entry)
-    return _answer(request, entry, with_body=True)
+    return _object_response(request, entry, with_body=True)
 
 
 def head_object(request: S3Request) -> HttpResponseBase:
-    return _answer(request, request.get_entry(), with_body=False)
+    return _object_response(request, request.get_entry(), with_body=False)
 
 
-def _answer(request: S3Request, entry: Entry, *, with_body: bool) -> HttpResponseBase:
+def _object_response(request: S3Request, entry: Entry, *, with_body: bool) -> HttpResponseBase:
     headers, query = request.headers, request.query
     key = part = span = None
     if entry.headers.encryption or not encryption.REQUEST_HEADERS.isdisjoint(headers):
-        encryption.refuse_on_read(headers)
+        encryption.check_read_headers(headers)
         key = encryption.data_key(entry.headers.encryption, headers)
     if not READ_CONDITIONS.isdisjoint(headers) and not check_read(
         headers, etag=entry.etag, last_modified=entry.last_modified
     ):
         return _not_modified(request, entry)
     if "sec-fetch-site" in headers:
-        refuse_as_our_script(request)
+        reject_same_origin_script(request)
     if "partNumber" in query:
-        part = _part(request, entry)
+        part = _requested_part(request, entry)
     if part is not None or "range" in headers:
-        span = _span(request, entry, part)
+        span = _requested_range(request, entry, part)
     start, length = span or (0, entry.size_bytes)
     with_bytes = with_body and length > 0
-    response = _with_bytes(request, entry, (start, length), key) if with_bytes else Answer()
-    found = _described(request, entry)
+    response = _body_response(request, entry, (start, length), key) if with_bytes else S3Response()
+    found = _response_headers(request, entry)
     found["Content-Length"] = str(length)
     wants_checksums = headers.get("x-amz-checksum-mode", "").upper() == "ENABLED"
     if wants_checksums and (span is None or part is not None):
         # Never for a range: clients compare the checksum with the received bytes.
-        describe_checksums(found, entry, part)
+        add_checksum_headers(found, entry, part)
     if span is not None and length:
         response.status_code = 206
         found["Content-Range"] = f"bytes {start}-{start + length - 1}/{entry.size_bytes}"
     if query:
         apply_overrides(found, request)
-    confine(found, request)
+    add_sandbox_header(found, request)
     add_headers(response, found)
     return response
 
 
-def _described(request: S3Request, entry: Entry) -> dict[str, str]:
+def _response_headers(request: S3Request, entry: Entry) -> dict[str, str]:
     found: dict[str, str] = {}
     bucket = request.bucket
     if "lifecycle" in request.settings.texts:
-        describe(found, with_storage_classes(bucket, [entry])[0])
-        describe_expiration(found, bucket, entry)
+        add_object_headers(found, with_storage_classes(bucket, [entry])[0])
+        add_expiration_header(found, bucket, entry)
     else:
-        describe(found, entry)
-    describe_found_version(found, bucket, entry.version_id)
+        add_object_headers(found, entry)
+    add_version_header(found, bucket, entry.version_id)
     if arrival := version_status.of_version(bucket.name, entry):
         found["x-amz-replication-status"] = arrival.status.value
         for region, status in arrival.regions.items():
             found[f"x-rs3gw-replication-{region}"] = status.value
     if entry.headers.encryption:
-        encryption.describe(found, entry.headers.encryption)
+        encryption.add_encryption_headers(found, entry.headers.encryption)
     if entry.parts and "partNumber" in request.query:
         found["x-amz-mp-parts-count"] = str(len(entry.parts))
     return found
@@ -102,17 +102,17 @@ def _described(request: S3Request, entry: Entry) -> dict[str, str]:
 
 def _not_modified(request: S3Request, entry: Entry) -> HttpResponseBase:
     """Return a 304 with the headers that renew a cache entry."""
-    whole, response = dict[str, str](), Answer(status=304)
-    describe(whole, entry)
+    whole, response = dict[str, str](), S3Response(status=304)
+    add_object_headers(whole, entry)
     apply_overrides(whole, request)
-    for name in RENEWED_HEADERS:
+    for name in NOT_MODIFIED_HEADERS:
         if name in whole:
             response[name] = whole[name]
-    describe_found_version(response, request.bucket, entry.version_id)
+    add_version_header(response, request.bucket, entry.version_id)
     return response
 
 
-def _with_bytes(
+def _body_response(
     request: S3Request, entry: Entry, span: tuple[int, int], key: bytes | None
 ) -> HttpResponseBase:
     """Return a response with a range of an object; the kernel sends a range of one local file."""
@@ -127,8 +127,8 @@ def _with_bytes(
     if file is None or slice_of is None:
         chunks = bodies.open_body(entry, *span, key=key)
         is_small = span[1] <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-        return Answer(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
-    response = Answer()
+        return S3Response(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
+    response = S3Response()
     part = slice_of(file, *span)
     part.on_damage = partial(bodies.report_damage, entry.sha256, entry.size_bytes)
     response.file_to_stream = part  # type: ignore[attr-defined]
@@ -136,12 +136,12 @@ def _with_bytes(
     return response
 
 
-def _part(request: S3Request, entry: Entry) -> PartInfo:
+def _requested_part(request: S3Request, entry: Entry) -> PartInfo:
     """Return the part of a `partNumber`; an object without parts is one part."""
     text = request.query["partNumber"]
     if "range" in request.headers:
         raise S3Error("InvalidRequest", "Cannot specify both Range header and partNumber")
-    number = whole_number("partNumber", text, least=1, most=PART_NUMBER_MAX)
+    number = parse_int_argument("partNumber", text, least=1, most=PART_NUMBER_MAX)
     whole = PartInfo(
         number=1,
         size_bytes=entry.size_bytes,
@@ -155,13 +155,15 @@ def _part(request: S3Request, entry: Entry) -> PartInfo:
     raise S3Error("InvalidPartNumber", "The requested partnumber is not satisfiable")
 
 
-def _span(request: S3Request, entry: Entry, part: PartInfo | None) -> tuple[int, int] | None:
+def _requested_range(
+    request: S3Request, entry: Entry, part: PartInfo | None
+) -> tuple[int, int] | None:
     """Return first byte and length; None for the whole object."""
     if part is not None:
         start = sum(before.size_bytes for before in entry.parts if before.number < part.number)
         return start, part.size_bytes
     header = request.headers["range"]
-    if not is_range_wanted(request.headers, etag=entry.etag, last_modified=entry.last_modified):
+    if not if_range_matches(request.headers, etag=entry.etag, last_modified=entry.last_modified):
         return None
     return parse_range(header, entry.size_bytes)
 
@@ -171,7 +173,7 @@ def get_torrent(request: S3Request) -> HttpResponse:
     raise S3Error("NoSuchKey", "Torrents are not supported.")
 
 
-def restore(request: S3Request) -> HttpResponse:
+def restore_object(request: S3Request) -> HttpResponse:
     request.get_entry()
     raise S3Error(
         "InvalidObjectState",
@@ -181,7 +183,7 @@ def restore(request: S3Request) -> HttpResponse:
 
 def get_attributes(request: S3Request) -> HttpResponse:
     entry = request.get_entry()
-    encryption.refuse_on_read(request.headers)
+    encryption.check_read_headers(request.headers)
     encryption.data_key(entry.headers.encryption, request.headers)
     wanted = {
         name.strip()
@@ -198,9 +200,9 @@ def get_attributes(request: S3Request) -> HttpResponse:
         "ObjectSize": xml.tag("ObjectSize", entry.size_bytes),
     }
     named = [element for name, element in found.items() if name in wanted]
-    response = xml_answer(xml.document("GetObjectAttributesResponse", *named))
+    response = xml_response(xml.document("GetObjectAttributesResponse", *named))
     response["Last-Modified"] = http_date(entry.last_modified)
-    describe_found_version(response, request.bucket, entry.version_id)
+    add_version_header(response, request.bucket, entry.version_id)
     return response
 
 
@@ -238,7 +240,7 @@ def _parts_element(request: S3Request, entry: Entry) -> str:
 
 def _header_number(request: S3Request, name: str, default: int) -> int:
     text = request.headers.get(name, "")
-    return whole_number(name, text) if text else default
+    return parse_int_argument(name, text) if text else default
 
 
 # Allows everything but the admin's origin.
@@ -247,17 +249,22 @@ SANDBOX = (
     "allow-popups-to-escape-sandbox allow-scripts"
 )
 # Browsers do not show PDF files in a sandbox; their viewer isolates them.
-_HARMLESS = "application/pdf"
-_RUN = frozenset({"script", "style", "worker", "sharedworker", "serviceworker", "xslt"})
+_UNSANDBOXED_TYPE = "application/pdf"
+_EXECUTABLE_DESTINATIONS = frozenset(
+    {"script", "style", "worker", "sharedworker", "serviceworker", "xslt"}
+)
 
 
-def confine(response: Described, request: S3Request) -> None:
+def add_sandbox_header(response: HeaderTarget, request: S3Request) -> None:
     """Isolate pages from buckets from the admin, which has the same origin."""
-    if not request.target.has_own_host and response.get("Content-Type", "").lower() != _HARMLESS:
+    if (
+        not request.target.has_own_host
+        and response.get("Content-Type", "").lower() != _UNSANDBOXED_TYPE
+    ):
         response["Content-Security-Policy"] = SANDBOX
 
 
-def refuse_as_our_script(request: S3Request) -> None:
+def reject_same_origin_script(request: S3Request) -> None:
     """Refuse an object that a page of the admin wants to run as a script.
 
     Admin and buckets share an origin, but the admin loads nothing from buckets: an attacker made
@@ -265,5 +272,5 @@ def refuse_as_our_script(request: S3Request) -> None:
     """
     headers = request.headers
     is_ours = headers["sec-fetch-site"] == "same-origin" and not request.target.has_own_host
-    if is_ours and headers.get("sec-fetch-dest") in _RUN:
+    if is_ours and headers.get("sec-fetch-dest") in _EXECUTABLE_DESTINATIONS:
         raise S3Error("AccessDenied", "Pages of the admin may not run scripts from buckets.")

@@ -49,12 +49,12 @@ def start(
     return bulk_jobs.start(CopyKind.RESTORE, bucket, selection.prefix, options, author)
 
 
-def count(selection: Selection, since: datetime | None = None) -> dict[str, int]:
+def count_restorable(selection: Selection, since: datetime | None = None) -> dict[str, int]:
     """Count objects that would come back, and those that did not exist at that time."""
     versions, restored, newer = selection.versions(), 0, 0
     for _, group in groupby(islice(versions, COUNTED_MAX), lambda one: one.key):
-        now, then = _now_and_then(selection, list(group), since)
-        restored += then is not None and not is_same(then, now)
+        now, then = _current_and_past(selection, list(group), since)
+        restored += then is not None and not has_same_content(then, now)
         newer += then is None and not now.is_delete_marker
     return {"count": restored, "newer_count": newer, "is_complete": next(versions, None) is None}
 
@@ -71,13 +71,13 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     deletes = options.get("delete_newer") and bucket.versioning == "Enabled"
     for key, group in groupby(selection.versions(job.cursor_key), lambda one: one.key):
         entries = list(group)
-        now, then = _now_and_then(selection, entries, since)
+        now, then = _current_and_past(selection, entries, since)
         if entries[0].last_modified <= job.started_at:
-            if then is not None and not is_same(then, now):
-                _restore(job, bucket, then)
+            if then is not None and not has_same_content(then, now):
+                _restore_version(job, bucket, then)
             is_newer = deletes and then is None and not now.is_delete_marker
             if is_newer and (error := bulk_jobs.delete_unchanged(bucket, [now])[0]):
-                bulk_jobs.note(job, now, error)
+                bulk_jobs.record_result(job, now, error)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.should_continue():
@@ -85,7 +85,7 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     turn.finish(f"{job.left} objects could not be restored." if job.left else "")
 
 
-def _now_and_then(
+def _current_and_past(
     selection: Selection, entries: Sequence[Entry], since: datetime | None
 ) -> tuple[Entry, Entry | None]:
     """Return the current one of a key's versions, and the object that it should be, if any."""
@@ -97,7 +97,7 @@ def _now_and_then(
     return now, None if now.is_delete_marker else now
 
 
-def is_same(then: Entry, now: Entry) -> bool:
+def has_same_content(then: Entry, now: Entry) -> bool:
     """Compare stored bytes and metadata: a copy under another encryption key may keep its ETag."""
     headers = replace(
         now.headers, lock=then.headers.lock, imported=then.headers.imported, tier=then.headers.tier
@@ -105,13 +105,13 @@ def is_same(then: Entry, now: Entry) -> bool:
     return not now.is_delete_marker and now.bodies() == then.bodies() and headers == then.headers
 
 
-def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
+def _restore_version(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
     try:
         # A restore that times out is stored here, and the other nodes get it later.
         with suppress(WriteIndeterminate):
             admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
     except Rs3gwError as error:
-        bulk_jobs.note(job, entry, error)
+        bulk_jobs.record_result(job, entry, error)
     else:
         job.sent_objects += 1
         job.sent_bytes += entry.size_bytes

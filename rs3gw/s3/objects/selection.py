@@ -13,7 +13,7 @@ from django.http import StreamingHttpResponse
 from replication.log import bodies
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND
-from rs3gw.s3.objects.admin_actions import attachment
+from rs3gw.s3.objects.admin_actions import content_disposition
 from rs3gw.storage import listing, past_versions, selectors, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -90,9 +90,13 @@ def zip_response(selection: Selection) -> StreamingHttpResponse:
         message = f"Select 1 to {ZIP_FILES_MAX:,} objects, not {count:,}, or use an S3 client."
         raise S3Error("InvalidRequest", message)
     name = selection.prefix + (selection.names[0] if len(selection.names) == 1 else "")
-    headers = {"Content-Disposition": attachment(f"{name.strip('/') or selection.bucket.name}.zip")}
+    headers = {
+        "Content-Disposition": content_disposition(
+            f"{name.strip('/') or selection.bucket.name}.zip"
+        )
+    }
     return StreamingHttpResponse(
-        filter(None, _zipped(selection)), "application/zip", headers=headers
+        filter(None, _zip_chunks(selection)), "application/zip", headers=headers
     )
 
 
@@ -109,7 +113,7 @@ class _Pipe(io.RawIOBase):
         return b"".join(pieces)
 
 
-def _zipped(selection: Selection) -> Iterator[bytes]:
+def _zip_chunks(selection: Selection) -> Iterator[bytes]:
     pipe, left_out = _Pipe(), []
     with zipfile.ZipFile(pipe, "w") as archive:
         for entry in selection.entries():

@@ -14,9 +14,9 @@ from rs3gw.s3.buckets.policies_and_acls import requested_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
-from rs3gw.s3.objects.headers import describe_found_version
+from rs3gw.s3.objects.headers import add_version_header
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core import attribute_merging
 from rs3gw.storage.core.objects import Entry
 
@@ -34,15 +34,15 @@ def _change_attribute(
     entry = object_writes.set_attribute(
         bucket=bucket, key=request.target.key, version_id=version_id, name=name, value=value
     )
-    response = Answer(status=status)
-    describe_found_version(response, bucket, entry.version_id)
+    response = S3Response(status=status)
+    add_version_header(response, bucket, entry.version_id)
     return response
 
 
 def get_tagging(request: S3Request) -> HttpResponse:
     entry = request.get_entry()
-    response = xml_answer(xml.tag_set(entry.headers.tags.items()))
-    describe_found_version(response, request.bucket, entry.version_id)
+    response = xml_response(xml.tag_set(entry.headers.tags.items()))
+    add_version_header(response, request.bucket, entry.version_id)
     return response
 
 
@@ -78,7 +78,7 @@ def _get_lock(request: S3Request, field: str) -> Mapping[str, str]:
 
 
 def get_retention(request: S3Request) -> HttpResponse:
-    return xml_answer(object_lock.retention_xml(_get_lock(request, "mode")))
+    return xml_response(object_lock.retention_xml(_get_lock(request, "mode")))
 
 
 def put_retention(request: S3Request) -> HttpResponse:
@@ -90,7 +90,7 @@ def put_retention(request: S3Request) -> HttpResponse:
     def value(entry: Entry) -> Mapping[str, Any]:
         lock = entry.headers.lock
         object_lock.check_retention(lock, mode, until, now, bypasses=bypasses)
-        text = "" if until is None else object_lock.date_text(until)
+        text = "" if until is None else object_lock.format_date(until)
         return attribute_merging.retention_value(mode, text, lock)
 
     return _change_attribute(request, attribute_merging.RETENTION, value)
@@ -98,7 +98,7 @@ def put_retention(request: S3Request) -> HttpResponse:
 
 def get_legal_hold(request: S3Request) -> HttpResponse:
     hold = _get_lock(request, "hold")["hold"]
-    return xml_answer(xml.document("LegalHold", xml.tag("Status", hold)))
+    return xml_response(xml.document("LegalHold", xml.tag("Status", hold)))
 
 
 def put_legal_hold(request: S3Request) -> HttpResponse:
@@ -109,10 +109,10 @@ def put_legal_hold(request: S3Request) -> HttpResponse:
 
 def get_object_acl(request: S3Request) -> HttpResponse:
     entry, bucket = request.get_entry(), request.bucket
-    response = xml_answer(
+    response = xml_response(
         acl.acl_xml(bucket_settings.acl_of_object(entry, bucket), cached_users.display_name)
     )
-    describe_found_version(response, bucket, entry.version_id)
+    add_version_header(response, bucket, entry.version_id)
     return response
 
 

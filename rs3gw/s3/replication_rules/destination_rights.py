@@ -14,7 +14,7 @@ from replication.regions.grants import endpoint_buckets, services
 from replication.regions.grants.core import ROOT
 from rs3gw.s3 import authorization
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all, denies_any, with_denials_of
+from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all, denies_any, with_bucket_denials
 from rs3gw.s3.replication_rules.core.rights import READS, needed_actions, written_keys
 from rs3gw.s3.replication_rules.core.rule_changes import Destinations
 from rs3gw.s3.request import S3Request
@@ -28,7 +28,7 @@ class Consent:
     claiming: list[Rule]
 
 
-def destinations_of(request: S3Request) -> Destinations:
+def allowed_destinations(request: S3Request) -> Destinations:
     """Return the regions that the caller may name."""
     owner = request.bucket.owner
     if request.caller.owner != owner:
@@ -53,8 +53,8 @@ def check_caller(request: S3Request, rules: Sequence[Rule]) -> None:
     rights = request.caller.rights
     if rights is None:
         return
-    context = authorization.context_of(request)
-    at_source = with_denials_of(rights, request.settings.policy)
+    context = authorization.condition_context(request)
+    at_source = with_bucket_denials(rights, request.settings.policy)
     for rule in rules:
         read, written = KeyRange(rule.bucket, rule.filter.fixed_prefix()), written_keys(rule)
         if denies_any(at_source, READS, read, context):
@@ -69,7 +69,7 @@ def check_caller(request: S3Request, rules: Sequence[Rule]) -> None:
                 )
 
 
-def ask_destinations(request: S3Request, rules: Sequence[Rule]) -> Consent:
+def check_destination_consent(request: S3Request, rules: Sequence[Rule]) -> Consent:
     """Refuse rules whose destination bucket is closed to the owner of the source bucket."""
     consent, bucket = Consent([], []), request.bucket
     # All rules to a region have the same destination bucket.

@@ -32,7 +32,7 @@ from rs3gw.s3.replication_rules.core.replication_xml import (
 )
 from rs3gw.s3.replication_rules.core.rule_changes import Plan, plan_put
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
 
@@ -46,7 +46,7 @@ WARNING_HEADER = "x-rs3gw-warning"
 
 def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     """Return the Role that a client put for a bucket, and its documents by rule name."""
-    text = bucket_settings.of(bucket).texts.get(SETTING)
+    text = bucket_settings.for_bucket(bucket).texts.get(SETTING)
     if text is None:
         return DEFAULT_ROLE, {}
     setting = json.loads(text)
@@ -73,7 +73,7 @@ def get_replication(request: S3Request) -> HttpResponse:
             "ReplicationConfigurationNotFoundError", "The replication configuration was not found"
         )
     role, stored = _stored_documents(bucket)
-    return xml_answer(replication_xml(role, documents_of(rules, stored)))
+    return xml_response(replication_xml(role, documents_of(rules, stored)))
 
 
 def put_replication(request: S3Request) -> HttpResponse:
@@ -93,14 +93,14 @@ def put_replication(request: S3Request) -> HttpResponse:
         documents,
         rules=rules,
         stored=_stored_documents(bucket)[1],
-        destinations=destination_rights.destinations_of(request),
+        destinations=destination_rights.allowed_destinations(request),
         taken=_names_of_other_rules(bucket, rules),
     )
     regions = ReplicationRegion.objects.in_bulk(field_name="name")
     # All checks come first, so that a refused document changes no rule.
     destination_rights.check_caller(request, plan.sending)
     _check_rules(plan, regions)
-    consent = destination_rights.ask_destinations(request, plan.sending)
+    consent = destination_rights.check_destination_consent(request, plan.sending)
     unchecked = sorted({*consent.unasked, *_check_versioning(plan)})
     for rule in plan.saves:
         rule_writes.ask_region(rule, regions[rule.region])
@@ -108,7 +108,7 @@ def put_replication(request: S3Request) -> HttpResponse:
     endpoint_buckets.claim_checked(bucket.owner, consent.claiming, author=author)
     claiming = endpoint_buckets.unclaimed(bucket.owner, rules)
     endpoint_buckets.claim(bucket.owner, claiming, author=author)
-    _apply(plan, regions, author=author)
+    _apply_plan(plan, regions, author=author)
     text = json.dumps({"role": role, "rules": to_json(plan.documents)})
     response = put_setting(request, SETTING, text)
     if unchecked:
@@ -148,7 +148,7 @@ def _check_versioning(plan: Plan) -> list[str]:
     return unreachable
 
 
-def _apply(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str) -> None:
+def _apply_plan(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str) -> None:
     """Save and delete rules on every node."""
     for row in BucketReplicationConfig.objects.filter(name__in=plan.removes):
         rule_writes.delete_rule(rule=row, author=author)
@@ -172,6 +172,6 @@ def delete_replication(request: S3Request) -> HttpResponse:
     endpoint_buckets.claim(bucket.owner, claiming, author=author)
     for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name):
         rule_writes.delete_rule(rule=row, author=author)
-    if SETTING in bucket_settings.of(bucket).texts:
+    if SETTING in bucket_settings.for_bucket(bucket).texts:
         return delete_setting(SETTING)(request)
-    return Answer(status=204)
+    return S3Response(status=204)

@@ -4,7 +4,7 @@ from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.policies.acl import acl_xml
-from rs3gw.s3.core.policies.acl_documents import Directory, parse_acl
+from rs3gw.s3.core.policies.acl_documents import AccountDirectory, parse_acl
 from rs3gw.s3.setting_handlers.form_base import DocumentForm
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
@@ -22,7 +22,7 @@ class Handler(S3SettingHandler):
 
     def parse(self, body: bytes) -> bytes:
         # A configuration file may name accounts that it has yet to create; `put` checks them.
-        directory = Directory(known=lambda _: True, resolve=cached_users.DIRECTORY.resolve)
+        directory = AccountDirectory(known=lambda _: True, resolve=cached_users.DIRECTORY.resolve)
         return acl_xml(parse_acl(body, directory), str)
 
     def read(self, bucket: Bucket) -> str:
@@ -31,5 +31,5 @@ class Handler(S3SettingHandler):
     def summary(self, bucket: Bucket) -> list[str]:
         return [
             f"{grant.grantee.rpartition('/')[2]}: {grant.permission.lower().replace('_', ' ')}"
-            for grant in bucket_settings.of(bucket).acl_of(bucket).grants
+            for grant in bucket_settings.for_bucket(bucket).acl_of(bucket).grants
         ]

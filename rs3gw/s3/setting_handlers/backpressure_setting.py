@@ -54,7 +54,7 @@ class Handler(JsonSettingHandler):
             bucket_writes.put_backpressure(bucket, values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
-        limits = bucket_settings.of(bucket).backpressure
+        limits = bucket_settings.for_bucket(bucket).backpressure
         hard = f"{limits.hard_events:,} changes or {format_duration(limits.hard_age_seconds)}"
         soft = f"{limits.soft_events:,} changes or {format_duration(limits.soft_age_seconds)}"
         lines = [

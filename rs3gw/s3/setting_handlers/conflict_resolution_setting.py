@@ -51,7 +51,7 @@ class ConflictForm(JsonForm):
     def to_document(self, values: Values) -> bytes:
         if self.has_changed():
             try:
-                resolving.check_strategy(**_arguments(values))
+                resolving.check_strategy(**_strategy_arguments(values))
             except Rs3gwError as error:
                 raise forms.ValidationError({"resolver": error.message}) from None
         return super().to_document(values)
@@ -66,10 +66,12 @@ class Handler(JsonSettingHandler):
     is_reset_if_omitted = True
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        return dict(json.loads(resolving.check_strategy(**_arguments(values)).to_text() or "{}"))
+        return dict(
+            json.loads(resolving.check_strategy(**_strategy_arguments(values)).to_text() or "{}")
+        )
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
-        resolving.save_strategy(bucket=bucket, **_arguments(values), author=author)
+        resolving.save_strategy(bucket=bucket, **_strategy_arguments(values), author=author)
 
     def save_form(self, form: SettingForm, author: str) -> None:
         # Saving an unchanged form would replace the version of a function with this node's.
@@ -85,6 +87,6 @@ class Handler(JsonSettingHandler):
         return [*lines, f"Resolver: {strategy.resolver}"] if strategy.resolver else lines
 
 
-def _arguments(values: Mapping[str, Any]) -> dict[str, str]:
+def _strategy_arguments(values: Mapping[str, Any]) -> dict[str, str]:
     arguments = {**_DEFAULTS, **values}
     return {"kind": arguments.pop("strategy"), **arguments}

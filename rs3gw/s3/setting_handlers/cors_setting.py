@@ -54,5 +54,5 @@ class Handler(S3SettingHandler):
         return cors_rules.cors_xml(cors_rules.parse_cors(body))
 
     def summary(self, bucket: Bucket) -> list[str]:
-        rules = bucket_settings.of(bucket).cors
+        rules = bucket_settings.for_bucket(bucket).cors
         return [f"{', '.join(r.origins)} may send {', '.join(r.methods)}." for r in rules]

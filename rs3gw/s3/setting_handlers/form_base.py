@@ -29,7 +29,7 @@ def days_field(label: str, help_text: str = "") -> CountField:
     return CountField(label=label, help_text=help_text, required=False, min_value=1, max_value=most)
 
 
-def counted(number: int | None, unit: str) -> str:
+def format_count(number: int | None, unit: str) -> str:
     return f"{number or 0:,} {unit}{'' if number == 1 else 's'}"
 
 
@@ -44,7 +44,7 @@ class SettingForm(forms.Form):
     def __init__(self, data: Any, bucket: Bucket, current: str, index: int | None = None) -> None:
         super().__init__(data)
         self.bucket, self.current, self.index = bucket, current, index
-        self.settings = bucket_settings.of(bucket)
+        self.settings = bucket_settings.for_bucket(bucket)
         self.initial = self.current_values()
         self.document = ""
 
@@ -81,7 +81,7 @@ class DocumentForm(SettingForm):
     )
 
     def current_values(self) -> Values:
-        return {"text": _indented(self.current)}
+        return {"text": _pretty_print(self.current)}
 
     def to_document(self, values: Values) -> bytes:
         if "::ACCOUNT-ID:" in values["text"]:
@@ -110,7 +110,7 @@ class RuleForm(SettingForm):
         return bytes(self.to_xml(rules)) if rules else b""
 
 
-def _indented(document: str) -> str:
+def _pretty_print(document: str) -> str:
     """Return a document of this node with one value on each line."""
     if document.startswith("<"):
         return minidom.parseString(document).toprettyxml("  ").partition("\n")[2]  # noqa: S318

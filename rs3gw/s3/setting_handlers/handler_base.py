@@ -24,7 +24,7 @@ from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core import known_elements
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import ANONYMOUS, S3Request
-from rs3gw.s3.response import xml_answer
+from rs3gw.s3.response import xml_response
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
 from rs3gw.storage.models import Bucket
 
@@ -65,7 +65,7 @@ class SettingHandler:
         self.setting, self.name = setting, setting.name
 
     def stored_text(self, bucket: Bucket) -> str:
-        return bucket_settings.of(bucket).texts.get(self.name, "")
+        return bucket_settings.for_bucket(bucket).texts.get(self.name, "")
 
     def read(self, bucket: Bucket) -> str:
         """Return the document of the setting."""
@@ -121,7 +121,7 @@ class S3SettingHandler(SettingHandler):
         document = request.settings.texts.get(self.name, self.default_document)
         if not document:
             raise S3Error(self.missing_error, f"The bucket has no {self.setting.label} setting.")
-        return xml_answer(document.encode())
+        return xml_response(document.encode())
 
     def put(self, request: S3Request) -> HttpResponse:
         return put_setting(request, self.name, self.parse(read_document(request)).decode())
@@ -137,11 +137,11 @@ class S3SettingHandler(SettingHandler):
         """Return the same text for all documents with the same meaning, or raise `S3Error`."""
         if not document.strip():
             return ""
-        known_elements.check(self._api.put, document.encode())
+        known_elements.check_document(self._api.put, document.encode())
         return self.parse(document.encode()).decode()
 
     def read(self, bucket: Bucket) -> str:
-        return self.fetch(bucket) if self.name in bucket_settings.of(bucket).texts else ""
+        return self.fetch(bucket) if self.name in bucket_settings.for_bucket(bucket).texts else ""
 
     def fetch(self, bucket: Bucket) -> str:
         """Return the body of the GET operation."""
@@ -210,12 +210,12 @@ class JsonSettingHandler(SettingHandler):
 
     def write(self, bucket: Bucket, document: str, *, author: str) -> None:
         try:
-            values = self.parse(self._fields_in(document))
+            values = self.parse(self._parse_fields(document))
         except (ValueError, RecursionError) as error:
             raise ControlError(f"The {self.setting.label} setting is invalid: {error}.") from None
         self.save(bucket, values, author=author)
 
-    def _fields_in(self, document: str) -> Values:
+    def _parse_fields(self, document: str) -> Values:
         given = read_json(document) if document.strip() else {}
         if not isinstance(given, dict):
             raise ValueError("write a JSON object")

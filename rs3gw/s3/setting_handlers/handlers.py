@@ -13,11 +13,11 @@ ALL: dict[str, SettingHandler] = {
 EDITABLE = {name: handler for name, handler in ALL.items() if handler.form is not None}
 
 
-def of(name: str) -> SettingHandler:
+def get_handler(name: str) -> SettingHandler:
     return ALL[name]
 
 
-def of_json(name: str) -> JsonSettingHandler:
+def get_json_handler(name: str) -> JsonSettingHandler:
     handler = ALL[name]
     assert isinstance(handler, JsonSettingHandler), f"{name} is an S3 document"
     return handler

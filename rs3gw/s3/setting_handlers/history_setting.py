@@ -8,9 +8,9 @@ from replication.log.writes import history_period
 from rs3gw.s3.setting_handlers.form_base import (
     JsonForm,
     Values,
-    counted,
     days_field,
     flag_field,
+    format_count,
 )
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage.core.version_at_time import History
@@ -46,13 +46,14 @@ class Handler(JsonSettingHandler):
         history_period.save(bucket, **values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
-        return _history(bucket) if bucket.history else []
+        return _summary_lines(bucket) if bucket.history else []
 
 
-def _history(bucket: Bucket) -> list[str]:
+def _summary_lines(bucket: Bucket) -> list[str]:
     history = History.from_text(bucket.history)
     return [
-        f"Kept for {counted(history.days, 'day')}: no access key or lifecycle rule can delete it.",
+        f"Kept for {format_count(history.days, 'day')}: no access key or lifecycle rule can "
+        "delete it.",
         f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
         + (
             "are deleted."

@@ -12,16 +12,16 @@ from rs3gw.common.units import format_bytes
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.s3.lifecycle.core import expiry_decisions
 from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
-from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, named_classes, parse_lifecycle
+from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, referenced_classes
 from rs3gw.s3.lifecycle.operations import MINIMUM_HEADER, get_lifecycle, put_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.version_groups import has_endpoint, known_classes, rules_of
 from rs3gw.s3.setting_handlers.form_base import (
     RuleForm,
     Values,
-    counted,
     days_field,
     flag_field,
+    format_count,
     text_field,
 )
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
@@ -68,7 +68,7 @@ class LifecycleForm(RuleForm):
     def _transition_values(self) -> Values:
         """Return the values of the transitions, or remove the fields if they cannot show them."""
         current, older = self.rule.transitions, self.rule.noncurrent_transitions
-        known, named = sorted(known_classes(self.bucket)), named_classes([self.rule])
+        known, named = sorted(known_classes(self.bucket)), referenced_classes([self.rule])
         if not known or len(named) > 1 or any(s.date or s.newer_versions for s in current + older):
             self.fields = {n: f for n, f in self.fields.items() if not n.startswith("move_")}
             return {}
@@ -102,7 +102,7 @@ class LifecycleForm(RuleForm):
             if bool(name) != bool(current or noncurrent):
                 raise forms.ValidationError("To move objects, enter a storage class and the days.")
             rule = replace(rule, transitions=current, noncurrent_transitions=noncurrent)
-        if not lifecycle_actions(rule):
+        if not describe_actions(rule):
             raise forms.ValidationError("Enter at least one number of days.")
         return self.with_rule(rule)
 
@@ -134,45 +134,47 @@ class Handler(S3SettingHandler):
         return {MINIMUM_HEADER: json.loads(former)["minimum"]} if former else {}
 
     def summary(self, bucket: Bucket) -> list[str]:
-        return [lifecycle_rule(rule) for rule in rules_of(bucket)]
+        return [describe_rule(rule) for rule in rules_of(bucket)]
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         classes = known_classes(bucket)
         rules = parse_lifecycle(document.encode(), new_id=secrets.token_hex, classes=classes)
-        return {"lines": [lifecycle_rule(rule) for rule in rules], "due": preview(bucket, rules)}
+        return {"lines": [describe_rule(rule) for rule in rules], "due": preview(bucket, rules)}
 
 
-def _when(step: Any) -> str:
+def _describe_timing(step: Any) -> str:
     date = getattr(step, "date", None)
     return (
-        f"of any age, starting on {date:%Y-%m-%d}" if date else f"after {counted(step.days, 'day')}"
+        f"of any age, starting on {date:%Y-%m-%d}"
+        if date
+        else f"after {format_count(step.days, 'day')}"
     )
 
 
-def lifecycle_actions(rule: LifecycleRule) -> list[str]:
+def describe_actions(rule: LifecycleRule) -> list[str]:
     actions = []
     for what, steps in (("", rule.transitions), (" older versions", rule.noncurrent_transitions)):
         for step in steps:
             verb = f"move{what} to" if has_endpoint(step.storage_class) else f"label{what} as"
-            actions.append(f"{verb} {step.storage_class} {_when(step)}")
+            actions.append(f"{verb} {step.storage_class} {_describe_timing(step)}")
     if (current := rule.expiration) and current.expired_delete_marker is None:
-        actions.append(f"delete objects {_when(current)}")
+        actions.append(f"delete objects {_describe_timing(current)}")
     elif current:
         verb = "remove" if current.expired_delete_marker else "keep"
         actions.append(f"{verb} lone delete markers")
     if older := rule.noncurrent_expiration:
         kept = f" but keep {older.newer_versions}" if older.newer_versions else ""
-        actions.append(f"delete older versions {_when(older)}{kept}")
+        actions.append(f"delete older versions {_describe_timing(older)}{kept}")
     if rule.abort_days:
-        actions.append(f"delete unfinished uploads after {counted(rule.abort_days, 'day')}")
+        actions.append(f"delete unfinished uploads after {format_count(rule.abort_days, 'day')}")
     return actions
 
 
-def lifecycle_rule(rule: LifecycleRule) -> str:
+def describe_rule(rule: LifecycleRule) -> str:
     prefix, rule_filter = rule.key_prefix(), rule.effective_filter()
     which = [f"keys that start with “{prefix}”" if prefix else "all objects"]
     which += [f"tagged {name}={value}" for name, value in rule_filter.tags]
     bounds = {"over": rule_filter.larger_than_bytes, "under": rule_filter.smaller_than_bytes}
     which += [f"{word} {format_bytes(size)}" for word, size in bounds.items() if size is not None]
     name = rule.rule_id if rule.is_enabled else f"{rule.rule_id} (off)"
-    return f"{name}: for {', '.join(which)}, {'; '.join(lifecycle_actions(rule))}."
+    return f"{name}: for {', '.join(which)}, {'; '.join(describe_actions(rule))}."

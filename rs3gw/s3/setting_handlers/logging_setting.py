@@ -18,7 +18,7 @@ class LoggingForm(SettingForm):
             ),
             "prefix": text_field("Their keys start with"),
         }
-        return traffic.target_of(self.bucket) or {"prefix": f"logs/{self.bucket.name}/"}
+        return traffic.logging_target(self.bucket) or {"prefix": f"logs/{self.bucket.name}/"}
 
     def to_document(self, values: Values) -> bytes:
         return traffic.logging_xml(values) if values["bucket"] else b""
@@ -39,5 +39,5 @@ class Handler(S3SettingHandler):
         return traffic.logging_xml(target) if target else b""
 
     def summary(self, bucket: Bucket) -> list[str]:
-        target = traffic.target_of(bucket)
+        target = traffic.logging_target(bucket)
         return [f"Written to {target['bucket']}/{target['prefix']}"] if target else []

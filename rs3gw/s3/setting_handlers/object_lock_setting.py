@@ -6,7 +6,7 @@ from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.core import object_lock
-from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, counted, days_field
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, days_field, format_count
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
 
@@ -61,11 +61,15 @@ class Handler(S3SettingHandler):
         return object_lock.configuration_xml(object_lock.parse_configuration(body))
 
     def summary(self, bucket: Bucket) -> list[str]:
-        lock = bucket_settings.of(bucket).lock
+        lock = bucket_settings.for_bucket(bucket).lock
         if lock is None or lock.default is None:
             return ["On."] if lock else []
         default = lock.default
-        span = counted(default.days, "day") if default.days else counted(default.years, "year")
+        span = (
+            format_count(default.days, "day")
+            if default.days
+            else format_count(default.years, "year")
+        )
         return [f"New versions are locked for {span}.", f"{LOCK_MODES[default.mode]}."]
 
     def save_form(self, form: SettingForm, author: str) -> None:

@@ -41,4 +41,4 @@ class Handler(S3SettingHandler):
         return ownership.ownership_controls_xml(ownership.parse_ownership_controls(body))
 
     def summary(self, bucket: Bucket) -> list[str]:
-        return [f"{OWNERS[bucket_settings.of(bucket).ownership]}."]
+        return [f"{OWNERS[bucket_settings.for_bucket(bucket).ownership]}."]

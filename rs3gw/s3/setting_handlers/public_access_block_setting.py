@@ -41,11 +41,11 @@ class Handler(S3SettingHandler):
         return ownership.public_access_block_xml(ownership.parse_public_access_block(body))
 
     def summary(self, bucket: Bucket) -> list[str]:
-        config = bucket_settings.of(bucket)
+        config = bucket_settings.for_bucket(bucket)
         state = "Private."
-        if is_open_to_all(bucket):
+        if is_bucket_public(bucket):
             state = "Public: anybody has access."
-        elif policies_and_acls.heeds_public_acls(config):
+        elif policies_and_acls.honors_public_acls(config):
             state += " Clients can make single objects public."
         blocks = [
             text for name, text in BLOCKS.items() if getattr(config.public_access_block, name)
@@ -53,9 +53,9 @@ class Handler(S3SettingHandler):
         return [state, *(f"{text}." for text in blocks)]
 
 
-def is_open_to_all(bucket: Bucket) -> bool:
-    config = bucket_settings.of(bucket)
+def is_bucket_public(bucket: Bucket) -> bool:
+    config = bucket_settings.for_bucket(bucket)
     block = config.public_access_block
     if config.policy and is_public(config.policy) and not block.restrict_public_buckets:
         return True
-    return policies_and_acls.heeds_public_acls(config) and is_public_acl(config.acl_of(bucket))
+    return policies_and_acls.honors_public_acls(config) and is_public_acl(config.acl_of(bucket))

@@ -5,7 +5,7 @@ from typing import Any
 
 from replication.log.writes import bucket_writes
 from rs3gw.common.units import format_bytes
-from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, counted
+from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, format_count
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage import quota_fields
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
@@ -45,5 +45,8 @@ class Handler(JsonSettingHandler):
 
     def summary(self, bucket: Bucket) -> list[str]:
         size, objects = bucket.quota_bytes, bucket.quota_objects
-        limits = [format_bytes(size) if size else "", counted(objects, "object") if objects else ""]
+        limits = [
+            format_bytes(size) if size else "",
+            format_count(objects, "object") if objects else "",
+        ]
         return [f"At most {limit}." for limit in limits if limit]

@@ -6,7 +6,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler
 
 
@@ -14,11 +14,13 @@ class Handler(S3SettingHandler):
     form = None
 
     def get(self, request: S3Request) -> HttpResponse:
-        return xml_answer(xml.document("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>"))
+        return xml_response(
+            xml.document("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")
+        )
 
     def put(self, request: S3Request) -> HttpResponse:
         root = xml.parse(read_document(request))
-        xml.expect(root, "RequestPaymentConfiguration")
+        xml.expect_root(root, "RequestPaymentConfiguration")
         payer = root.findtext("Payer")
         if payer == "Requester":
             raise S3Error(
@@ -26,4 +28,4 @@ class Handler(S3SettingHandler):
             )
         if payer != "BucketOwner":
             raise S3Error("MalformedXML", "The Payer must be BucketOwner or Requester.")
-        return Answer()
+        return S3Response()

@@ -4,7 +4,7 @@ from django.http import HttpResponse
 
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer
+from rs3gw.s3.response import S3Response
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler
 
 
@@ -18,4 +18,4 @@ class Handler(S3SettingHandler):
         )
 
     def delete(self, request: S3Request) -> HttpResponse:
-        return Answer(status=204)
+        return S3Response(status=204)

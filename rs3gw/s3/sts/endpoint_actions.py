@@ -18,7 +18,7 @@ from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
 from rs3gw.s3.objects.form_upload import unauthenticated_slot
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer
+from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.sts.core import claims as claim_rules
 from rs3gw.s3.sts.core import query_protocol
@@ -44,10 +44,10 @@ def is_sts(request: S3Request) -> bool:
     return request.method == "POST" and kind.startswith("application/x-www-form-urlencoded")
 
 
-def answer(request: S3Request) -> tuple[str, Answer]:
+def handle_request(request: S3Request) -> tuple[str, S3Response]:
     """Return the name of a request's action, and its response."""
     if request.method == "OPTIONS":
-        return "Preflight", Answer(headers=_PREFLIGHT)
+        return "Preflight", S3Response(headers=_PREFLIGHT)
     action = request.operation = "Unknown"
     headers = {**_HEADERS, "x-amzn-RequestId": request.request_id}
     try:
@@ -57,24 +57,26 @@ def answer(request: S3Request) -> tuple[str, Answer]:
         form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
         parameters = dict(request.query_pairs + form_pairs)
         action = query_protocol.action_of(parameters)
-        content = query_protocol.answer_xml(
-            action, _run(request, action, parameters), request.request_id
+        content = query_protocol.response_xml(
+            action, _run_action(request, action, parameters), request.request_id
         )
     except Rs3gwError as cause:
         error = query_protocol.as_sts_error(cause)
         request.error_code = error.code
-        return action, Answer(
+        return action, S3Response(
             query_protocol.error_xml(error, request.request_id), error.status, headers
         )
-    ignored_headers.count(known_headers.check(action, request.headers, is_read=True))
-    return action, Answer(content, headers=headers)
+    ignored_headers.count_ignored(
+        known_headers.check_headers(action, request.headers, is_read=True)
+    )
+    return action, S3Response(content, headers=headers)
 
 
-def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
+def _run_action(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     if action == "AssumeRoleWithWebIdentity":
-        source, result = _web_identity(parameters)
+        source, result = _web_identity_session(parameters)
     else:
-        source, result = _signer(request), ""
+        source, result = _caller_session(request), ""
     if action == "GetCallerIdentity":
         arn, user_id = _arn_and_user_id(source)
         return xml.tags(Arn=arn, UserId=user_id, Account=source.account_id)
@@ -82,8 +84,8 @@ def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
         message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
         raise StsError("ServiceUnavailable", message, 503)
     seconds_max = int(settings.RS3GW_STS_DURATION_MAX_SECONDS)
-    asked = query_protocol.session_request(parameters, seconds_max=seconds_max)
-    draft = source if action == "GetSessionToken" else _with_role(source, asked)
+    asked = query_protocol.parse_session_request(parameters, seconds_max=seconds_max)
+    draft = source if action == "GetSessionToken" else _narrow_to_role(source, asked)
     role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
     with_default = {**parameters, "DurationSeconds": str(asked.duration_seconds)}
     if authorization.is_denied(request, f"sts:{action}", role_arn, with_default):
@@ -91,13 +93,17 @@ def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     if group_claim.is_outdated(draft.claims, draft.limits):
         message = "This session has too many groups to restrict by. Send the policy with the token."
         raise StsError("PackedPolicyTooLarge", message)
-    session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
+    session, secret, token = sessions.issue_session(draft, duration_seconds=asked.duration_seconds)
     if len(token) > TOKEN_CHARS_MAX:
-        draft = replace(draft, claims=group_claim.shortened(draft.claims, draft.limits))
-        session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
+        draft = replace(
+            draft, claims=group_claim.without_unneeded_groups(draft.claims, draft.limits)
+        )
+        session, secret, token = sessions.issue_session(
+            draft, duration_seconds=asked.duration_seconds
+        )
     if len(token) > TOKEN_CHARS_MAX:
         raise StsError("PackedPolicyTooLarge", "Use shorter session policies, or fewer claims.")
-    issued_sessions.record(session)
+    issued_sessions.record_session(session)
     credentials = xml.tags(
         AccessKeyId=session.access_key_id,
         SecretAccessKey=secret,
@@ -111,20 +117,20 @@ def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     return xml.element("Credentials", credentials) + result
 
 
-def _signer(request: S3Request) -> Session:
+def _caller_session(request: S3Request) -> Session:
     """Return the session that signed a request, or a draft of one for an access key."""
     caller = request.caller = authentication.authenticate(request, service="sts")
     # Signatures of version 2 have no scope, and do not cover the parameters.
     if not caller.claim.scope:
         raise StsError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).", 403)
-    if cached_users.key(caller.access_key_id) is None:
-        return sessions.read_token(caller.access_key_id, authentication.token_of(request))
+    if cached_users.find_key(caller.access_key_id) is None:
+        return sessions.read_token(caller.access_key_id, authentication.session_token_of(request))
     return Session(
         user_id=caller.user_id, account_id=caller.owner, source_key_id=caller.access_key_id
     )
 
 
-def _web_identity(parameters: Mapping[str, str]) -> tuple[Session, str]:
+def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
     """Return the draft of a session for a token of the provider, and XML about the token."""
     # Nodes without web identities do not load its libraries.
     from rs3gw.s3.sts import provider
@@ -134,11 +140,13 @@ def _web_identity(parameters: Mapping[str, str]) -> tuple[Session, str]:
     if not settings.RS3GW_STS_ACCOUNT:
         message = "Web identities are switched off. Set RS3GW_OIDC_ISSUER and RS3GW_STS_ACCOUNT."
         raise StsError("InvalidIdentityToken", message)
-    claims, audience = provider.verify(token, parameters.get("WebIdentityAccessToken", "").strip())
+    claims, audience = provider.verify_token(
+        token, parameters.get("WebIdentityAccessToken", "").strip()
+    )
     user_id = sessions.WEB_PREFIX + claims["sub"]
     if not sessions.WEB_USER_ID.fullmatch(user_id):
         raise StsError("InvalidIdentityToken", "The subject must be 1 to 240 ASCII characters.")
-    account = cached_users.user(settings.RS3GW_STS_ACCOUNT)
+    account = cached_users.find_user(settings.RS3GW_STS_ACCOUNT)
     if account is None or not account.is_account() or not account.is_enabled:
         raise _denied("RS3GW_STS_ACCOUNT does not name an enabled account.")
     policy_claim, group_claim = settings.RS3GW_STS_POLICY_CLAIM, settings.RS3GW_OIDC_CLAIM
@@ -162,19 +170,19 @@ def _web_identity(parameters: Mapping[str, str]) -> tuple[Session, str]:
     return draft, xml.tags(SubjectFromWebIdentityToken=subject, Audience=audience, Provider=issuer)
 
 
-def _with_role(source: Session, asked: query_protocol.SessionRequest) -> Session:
+def _narrow_to_role(source: Session, asked: query_protocol.SessionRequest) -> Session:
     """Narrow a session to the policy that has the name of its role, and to its session policies."""
     limits, role = list(source.limits), DEFAULT_ROLE
-    is_known_account = cached_users.is_known(asked.role_account)
+    is_known_account = cached_users.user_exists(asked.role_account)
     if is_known_account and asked.role_account != source.account_id:
         raise _denied(f"{source.user_id} can assume only roles of the account {source.account_id}.")
-    if cached_users.policy(asked.role):
+    if cached_users.find_policy(asked.role):
         role = asked.role
         limits.append(([role], ""))
     elif is_known_account and asked.role != DEFAULT_ROLE:
         raise _denied(f"There is no policy {asked.role}. Name one as the role, or {DEFAULT_ROLE}.")
     for name in asked.policy_names:
-        if cached_users.policy(name) is None:
+        if cached_users.find_policy(name) is None:
             raise StsError("MalformedPolicyDocument", f"There is no policy {name}.")
     if asked.policy or asked.policy_names:
         limits.append((asked.policy_names, asked.policy))

@@ -69,7 +69,7 @@ class SessionList:
     unreachable_nodes: list[str]
 
 
-def record(session: Session) -> None:
+def record_session(session: Session) -> None:
     fields = {"access_key": session.access_key_id, "user": session.user_id, "role": session.role}
     logger.info("issued temporary credentials", extra=log_format.fields(**fields))
     names = session.claims.get("jwt:preferred_username") or session.claims.get("jwt:email") or [""]
@@ -97,27 +97,29 @@ def list_sessions(find: str = "") -> SessionList:
     find = find.replace("\0", "").strip()[:255]
     peers = cluster.registered_peers()
     answers = call_many(peers, SESSIONS, SessionQuery(find=find)).answers
-    rows = _stored(find) + [row for answer in answers.values() for row in answer["rows"]]
+    rows = _local_sessions(find) + [row for answer in answers.values() for row in answer["rows"]]
     rows.sort(key=lambda row: -row["content"]["created_at_ms"])
     down = [peer.node_id for peer in peers if peer.node_id not in answers]
-    return SessionList([_listed(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, down)
+    return SessionList(
+        [_to_listed_session(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, down
+    )
 
 
-def _stored(find: str) -> list[Any]:
+def _local_sessions(find: str) -> list[Any]:
     matches = Q(user_id__icontains=find) | Q(display_name__icontains=find) | Q(access_key_id=find)
     rows = S3Session.objects.filter(matches, expires_at__gt=clock.utcnow()).order_by("-pk")
     return list(rows.values("display_name", "content")[: SHOWN_MAX + 1])
 
 
 @serve(SESSIONS)
-def answer_peer(_: Caller, query: SessionQuery) -> SessionRows:
-    return {"rows": _stored(query.get("find", ""))}
+def serve_sessions(_: Caller, query: SessionQuery) -> SessionRows:
+    return {"rows": _local_sessions(query.get("find", ""))}
 
 
-def _listed(row: dict[str, Any]) -> ListedSession:
+def _to_listed_session(row: dict[str, Any]) -> ListedSession:
     session, is_ended = Session(**row["content"]), False
     try:
-        sessions.check(session)
+        sessions.validate_session(session)
     except S3Error as error:
         is_ended = error.code != "ServiceUnavailable"
     return ListedSession(

@@ -17,7 +17,7 @@ from cluster.errors import PeerError
 from replication.regions import addresses
 from rs3gw.common import clock, process_state
 from rs3gw.common.trusting_session import session_with_extra_cas
-from rs3gw.s3.sts.core.claims import texts
+from rs3gw.s3.sts.core.claims import claim_values
 from rs3gw.s3.sts.core.query_protocol import StsError
 
 logger = logging.getLogger(__name__)
@@ -30,9 +30,9 @@ DISCOVERY = "/.well-known/openid-configuration"
 TIMEOUT_SECONDS = 5.0
 DOCUMENT_BYTES_MAX = 2**20
 SKEW_SECONDS = 60
-FRESH_SECONDS = 300
+CACHE_SECONDS = 300
 # Tokens with unknown keys cause this many reads at once, and then one in RETRY_SECONDS.
-READS_AT_ONCE = 5
+FETCH_BURST = 5
 RETRY_SECONDS = 10
 # How long known keys are used while the provider is down.
 STALE_SECONDS = 3600
@@ -58,13 +58,13 @@ class _Provider:
         """
         attempts, age_seconds = self._attempts, clock.monotonic() - self._read_at
         is_known = age_seconds < STALE_SECONDS and bool(self._matching(key_id))
-        if is_known and age_seconds > FRESH_SECONDS:
+        if is_known and age_seconds > CACHE_SECONDS:
             self._refresh(attempts, wait_seconds=0)
         known = self._matching(key_id) if is_known else []
         yield from known
         # A provider that hangs must not occupy more than one thread.
         self._refresh(attempts, wait_seconds=0 if self._is_down else TIMEOUT_SECONDS)
-        if not is_known and clock.monotonic() - self._read_at > FRESH_SECONDS:
+        if not is_known and clock.monotonic() - self._read_at > CACHE_SECONDS:
             raise _unreachable()
         yield from (key for key in self._matching(key_id) if key not in known)
 
@@ -77,7 +77,7 @@ class _Provider:
                 self._read()
                 self._attempts += 1
                 # A token bucket, which a failure empties.
-                saved_seconds = 0 if self._is_down else (READS_AT_ONCE - 1) * RETRY_SECONDS
+                saved_seconds = 0 if self._is_down else (FETCH_BURST - 1) * RETRY_SECONDS
                 earliest = max(self._next_read_at, clock.monotonic() - saved_seconds)
                 self._next_read_at = earliest + RETRY_SECONDS
         finally:
@@ -127,7 +127,7 @@ class _Provider:
 _provider = process_state.resettable(lru_cache(maxsize=1)(_Provider))
 
 
-def verify(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:
+def verify_token(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:
     """Return the claims of a valid token, and the audience that it is accepted for.
 
     Args:
@@ -147,7 +147,7 @@ def verify(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:
         raise _invalid(str(error)[:200]) from None
     accepted = {settings.RS3GW_OIDC_CLIENT_ID, *settings.RS3GW_STS_AUDIENCES}
     # Keycloak's access tokens name their client only in azp.
-    audiences = accepted & {*texts(claims.get("aud")), *texts(claims.get("azp"))}
+    audiences = accepted & {*claim_values(claims.get("aud")), *claim_values(claims.get("azp"))}
     if not audiences:
         raise _invalid("its audience is neither RS3GW_OIDC_CLIENT_ID nor in RS3GW_STS_AUDIENCES")
     if access_token:

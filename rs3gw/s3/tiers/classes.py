@@ -19,13 +19,13 @@ from rs3gw.s3.tiers.core import endpoint_classes
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
 if TYPE_CHECKING:
-    from rs3gw.s3.tiers.store import Store
+    from rs3gw.s3.tiers.store import EndpointStore
 
 SCOPE = "storage_class"
-PLACE = ("name", "endpoint", "bucket", "prefix")
-FIELDS = (*PLACE, "brings_back", "endpoint_class")
+LOCATION_FIELDS = ("name", "endpoint", "bucket", "prefix")
+FIELDS = (*LOCATION_FIELDS, "brings_back", "endpoint_class")
 FEATURE = "endpoint-class"
-AGREE_SECONDS = 10.0
+REMOVAL_TIMEOUT_SECONDS = 10.0
 # The other region can remove an endpoint that it shares.
 ENDPOINTS = ReplicationRegion.objects.filter(kind=RegionKind.S3, home="")
 
@@ -34,7 +34,7 @@ def apply_register(name: str, value: registers.Value) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
-        moved_versions.forget_class(uid)
+        moved_versions.delete_orphaned_marks(uid)
     else:
         # Older members write registers without this field.
         value = {"endpoint_class": "", **value}
@@ -44,11 +44,11 @@ def apply_register(name: str, value: registers.Value) -> None:
     cache.invalidate()
 
 
-def open_store(tier: StorageClass) -> "Store":
+def open_store(tier: StorageClass) -> "EndpointStore":
     # The client library takes seconds and 30 MiB: only nodes with a storage class load it.
-    from rs3gw.s3.tiers.store import Store
+    from rs3gw.s3.tiers.store import EndpointStore
 
-    return Store(tier)
+    return EndpointStore(tier)
 
 
 def get(name: str) -> StorageClass:
@@ -68,9 +68,9 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
             f"{tier.endpoint} is not an S3 endpoint of this region. Connect it first."
         )
     destinations.check_unused(tier.endpoint, tier.bucket)
-    if why := members.ask(tier.uid).why_incomplete():
+    if why := members.query_nodes(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
-    _try_endpoint(tier)
+    _test_endpoint(tier)
     return _save(tier, author)
 
 
@@ -83,23 +83,23 @@ def change(
 ) -> StorageClass:
     """Change the given fields. Another `endpoint_class` is tried first, and moves no object."""
     # The caller's row may be old, or already hold the new values.
-    tier = _stored(tier)
+    tier = _reload(tier)
     if brings_back is not None:
         tier.brings_back = brings_back
     if endpoint_class is not None and endpoint_class != tier.endpoint_class:
         tier.endpoint_class = endpoint_class
-        _try_endpoint(tier)
+        _test_endpoint(tier)
     return _save(tier, author)
 
 
-def _stored(tier: StorageClass) -> StorageClass:
+def _reload(tier: StorageClass) -> StorageClass:
     try:
         return StorageClass.objects.get(uid=tier.uid)
     except StorageClass.DoesNotExist:
         raise NoSuchStorageClass from None
 
 
-def _try_endpoint(tier: StorageClass) -> None:
+def _test_endpoint(tier: StorageClass) -> None:
     if why := endpoint_classes.why_unreadable(tier.endpoint_class):
         raise ControlError(why)
     if tier.endpoint_class and (older := cluster.nodes_without(FEATURE)):
@@ -145,12 +145,12 @@ def remove(tier: StorageClass, *, author: str) -> None:
             f"{tier} still holds objects in {tier.bucket}/{tier.folder}. Bring them back, and "
             "remove the class when nothing is stored there."
         )
-    if why := members.ask(tier.uid).why_incomplete():
+    if why := members.query_nodes(tier.uid).why_incomplete():
         raise ControlError(f"Every node must agree to remove {tier}, but {why}.")
     change(tier, brings_back=True, author=author)
-    deadline = clock.monotonic() + AGREE_SECONDS
+    deadline = clock.monotonic() + REMOVAL_TIMEOUT_SECONDS
     while clock.monotonic() < deadline:
-        answers = members.ask(tier.uid, is_leaving=True)
+        answers = members.query_nodes(tier.uid, is_leaving=True)
         is_empty = all(one.get("is_empty") for one in answers.by_node.values())
         if is_empty and not answers.why_incomplete():
             delete_register(scope=SCOPE, name=f"{tier}/{tier.uid}", author=author)
@@ -171,7 +171,7 @@ class Cost:
 
 
 def cost(tier: StorageClass) -> Cost:
-    answers = members.ask(tier.uid, seconds=QUICK_SECONDS)
+    answers = members.query_nodes(tier.uid, seconds=QUICK_SECONDS)
     reports = [one for one in answers.by_node.values() if one]
     counts = [(one["counted_ms"], one["stored_bytes"]) for one in reports]
     problems = sorted({one["problem"] for one in reports} - {""})

@@ -23,20 +23,25 @@ from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, U
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.repair.healing import body_checks, body_requests, transfers
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.core.expiry_decisions import moving_to
-from rs3gw.s3.lifecycle.run import is_acting
-from rs3gw.s3.lifecycle.version_groups import classes_of, may_move, rules_of, versions_for
+from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
+from rs3gw.s3.lifecycle.run import is_lifecycle_leader
+from rs3gw.s3.lifecycle.version_groups import (
+    may_move,
+    rules_of,
+    scan_version_groups,
+    transitioned_classes,
+)
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
-from rs3gw.s3.tiers.core.blocks import Damaged
-from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
+from rs3gw.s3.tiers.core.blocks import DamagedCopy
+from rs3gw.s3.tiers.core.copies import Copy, CopyUsage, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, body_upkeep, selectors, unused_bodies
 from rs3gw.storage.core.attribute_merging import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import StorageError
 
-RESTORED = (
+RESTORED_MESSAGE = (
     "This node was restored from a backup, so it only reads from the endpoint. Confirm the restore "
     "if the original node is permanently gone."
 )
@@ -55,7 +60,7 @@ def start() -> HealingJob | None:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    run = _Run(turn)
+    run = _JobRun(turn)
     for phase in (run.move_all, run.free_all, run.sweep_all)[turn.job.phase :]:
         if not phase():
             return
@@ -65,7 +70,7 @@ def work(turn: Turn[HealingJob]) -> None:
     turn.finish(" ".join(run.problems.values()))
 
 
-class _Run:
+class _JobRun:
     """One turn. Each phase goes on from `position`, and returns whether it is done."""
 
     def __init__(self, turn: Turn[HealingJob]) -> None:
@@ -74,15 +79,15 @@ class _Run:
         self.problems: dict[str, str]
         self.position, self.problems = json.loads(self.job.cursor or "[null, {}]")
         self.paced = partial(body_requests.pace.paced, is_halted=turn.is_halted)
-        self.is_acting = is_acting()
+        self.is_acting = is_lifecycle_leader()
         self.tiers: dict[str, StorageClass] = {}
         paused = ENDPOINTS.filter(is_enabled=False).values("name")
         for tier in StorageClass.objects.exclude(endpoint__in=paused):
-            answers = members.ask(tier.uid, seconds=5.0)
+            answers = members.query_nodes(tier.uid, seconds=5.0)
             if answers.old:
                 self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
             elif not any(one.get("is_original") for one in answers.by_node.values()):
-                self._report(tier, RESTORED)
+                self._report(tier, RESTORED_MESSAGE)
             elif member_progress.is_active_member():
                 self.tiers[tier.uid] = tier
         # The classes whose endpoint has failed in this phase: a full one must still take deletes.
@@ -105,7 +110,7 @@ class _Run:
         except EndpointFailed as error:
             self.failed.add(tier.uid)
             self._report(tier, error.reason)
-        except (StorageError, Damaged) as error:
+        except (StorageError, DamagedCopy) as error:
             self._report(tier, f"{what}: {error}")
 
     def move_all(self) -> bool:
@@ -114,14 +119,14 @@ class _Run:
         at_bucket, at_key = self.position or ("", "")
         now = clock.utcnow()
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = moving_to(rules_of(bucket), targets)
+            rules = rules_transitioning_to(rules_of(bucket), targets)
             if not self.is_acting or not rules or bucket.name < at_bucket:
                 continue
             if is_exact_import_open(bucket.name):
                 continue
             after = at_key if bucket.name == at_bucket else ""
-            for group in versions_for(bucket, rules, now, after):
-                for entry, name in classes_of(rules, group, now):
+            for group in scan_version_groups(bucket, rules, now, after):
+                for entry, name in transitioned_classes(rules, group, now):
                     if name and targets[name].uid in self.tiers and may_move(entry, targets[name]):
                         with self._report_errors(targets[name], f"{bucket}/{entry.key}"):
                             self._move(entry, targets[name])
@@ -136,7 +141,7 @@ class _Run:
     def _move(self, entry: Entry, tier: StorageClass) -> None:
         former = moved_bodies.tier_mark(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
-        current = moved_versions.version(entry.actor, entry.seq)
+        current = moved_versions.find_live_version(entry.actor, entry.seq)
         if tier.uid in self.failed or current is None or not may_move(current, tier):
             return
         store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
@@ -148,21 +153,23 @@ class _Run:
                 )
                 self.job.moved_bodies += 1
                 self.job.moved_bytes += size
-        if moved_versions.write(entry, mark):
-            self._free(entry, mark, clock.now())
+        if moved_versions.write_mark(entry, mark):
+            self._free_local_files(entry, mark, clock.now())
 
     def free_all(self) -> bool:
         """Delete the files of moved versions, and fetch those of versions that come back."""
         self.failed.clear()
-        for position, entry, mark, moved_at in moved_versions.marked(self.position or 0):
+        for position, entry, mark, moved_at in moved_versions.iter_marked_versions(
+            self.position or 0
+        ):
             tier = self.tiers.get(mark.uid)
             if tier is not None and not tier.brings_back:
                 with self._report_errors(tier, entry.key):
-                    self._free(entry, mark, moved_at)
+                    self._free_local_files(entry, mark, moved_at)
             elif not mark.uid or (
                 tier is not None
                 and self.is_acting
-                and moved_versions.write(entry, Mark(mark.move + 1))
+                and moved_versions.write_mark(entry, Mark(mark.move + 1))
             ):
                 lacking = [
                     one
@@ -175,7 +182,7 @@ class _Run:
                 return False
         return True
 
-    def _free(self, entry: Entry, mark: Mark, moved_at: float) -> None:
+    def _free_local_files(self, entry: Entry, mark: Mark, moved_at: float) -> None:
         tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
         for copy, size in moved_versions.copies_of(entry, mark.move).items():
             sha256, arrived_at = copy.sha256, 0.0
@@ -205,7 +212,7 @@ class _Run:
                 store = open_store(tier)
                 while True:
                     page, after = store.page(after=after)
-                    for copy in self._unused(tier, page):
+                    for copy in self._unused_copies(tier, page):
                         if self.turn.is_halted():
                             return False
                         if not self._has_replacement(copy, uid):
@@ -232,7 +239,7 @@ class _Run:
         dot = moved_bodies.moved_version(old.sha256)
         if dot is None:
             return True
-        entry, mark = moved_versions.version(*dot), moved_bodies.tier_mark(*dot)
+        entry, mark = moved_versions.find_live_version(*dot), moved_bodies.tier_mark(*dot)
         copy, tier = Copy(old.sha256, *dot, mark.move), self.tiers.get(mark.uid)
         if (
             entry is None
@@ -255,23 +262,29 @@ class _Run:
         if not (store.is_intact(copy, size, self.paced) if reads else store.has(copy, size)):
             store.put(copy, size, bodies.read_body_range(copy.sha256, size, 0, size), self.paced)
 
-    def _unused(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
+    def _unused_copies(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
         """Return the copies that no node needs now, and none needed a grace period ago.
 
         That covers requests in flight, such as a download of a concurrently deleted object.
         """
-        names = [str(copy) for copy, use in members.uses(tier, page).items() if use != Use.NEEDED]
+        names = [
+            str(copy)
+            for copy, use in members.copy_usages(tier, page).items()
+            if use != CopyUsage.NEEDED
+        ]
         if names:
-            answers = members.ask(tier.uid, copies=names)
+            answers = members.query_nodes(tier.uid, copies=names)
             if why := answers.why_incomplete():
                 self._report(tier, f"Deletes at the endpoint wait: {why}.")
                 return []
             reported = [one.get("uses", {}) for one in answers.by_node.values()]
             # After a job without problems, no rule asks for the moves that are still unfinished.
             for copy in page if tier.brings_back or tier.uid not in self.problems else ():
-                if all(uses.get(str(copy)) == Use.UNFINISHED for uses in reported):
-                    moved_versions.give_up(copy)
-            names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in reported])]
+                if all(uses.get(str(copy)) == CopyUsage.UNFINISHED for uses in reported):
+                    moved_versions.abandon_move(copy)
+            names = [
+                n for n in names if may_delete([uses.get(n, CopyUsage.NEEDED) for uses in reported])
+            ]
         now, rows = clock.utcnow(), UnusedCopy.objects.filter(storage_class=tier)
         rows.filter(name__in=set(map(str, page)).difference(names)).delete()
         since = dict(rows.filter(name__in=names).values_list("name", "since"))

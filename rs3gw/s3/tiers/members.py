@@ -15,16 +15,16 @@ from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
 from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.core import copies
-from rs3gw.s3.tiers.core.copies import Copy, Use
+from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
 from rs3gw.storage import blobs, rows
 
-ASK_SECONDS = 15.0
+TIMEOUT_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
 STORAGE_CLASS = Endpoint("POST", "/_cluster/storage-class", request=JSON_OBJECT, answer=JSON_OBJECT)
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class NodeReports:
     """The reports of all nodes, this one included; `old` nodes do not know storage classes."""
 
     by_node: Mapping[str, Mapping[str, Any]]
@@ -39,26 +39,26 @@ class Answers:
         return ""
 
 
-def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
+def query_nodes(uid: str, *, seconds: float = TIMEOUT_SECONDS, **more: object) -> NodeReports:
     """Query all nodes; `more` is `copies` with names to judge, or `is_leaving` before a removal."""
     question = {"uid": uid, **more}
     peers = cluster.registered_peers()
     replies = call_many(peers, STORAGE_CLASS, question, timeout_seconds=seconds)
     old = sorted(replies.refused_with(HTTPStatus.NOT_FOUND))
-    return Answers(
-        by_node={**replies.answers, identity.load().node_id: _answer(question)},
+    return NodeReports(
+        by_node={**replies.answers, identity.load().node_id: _local_report(question)},
         unreachable=[n.node_id for n in peers if n.node_id not in {*replies.answers, *old}],
         old=old,
     )
 
 
 @serve(STORAGE_CLASS)
-def answer_peer(_: Caller, question: dict[str, Any]) -> dict[str, Any]:
+def serve_report(_: Caller, question: dict[str, Any]) -> dict[str, Any]:
     with parsing_request():
-        return _answer(question)
+        return _local_report(question)
 
 
-def _answer(question: Mapping[str, Any]) -> dict[str, Any]:
+def _local_report(question: Mapping[str, Any]) -> dict[str, Any]:
     tier = StorageClass.objects.filter(uid=str(question["uid"])).first()
     if tier is None:
         return {}
@@ -69,11 +69,11 @@ def _answer(question: Mapping[str, Any]) -> dict[str, Any]:
         "problem": tier.problem,
         "is_original": tier.actor == identity.load().actor,
         "is_empty": is_leaving and tier.brings_back and not moved_versions.has_objects(tier),
-        "uses": {str(copy): use for copy, use in uses(tier, asked).items()} if asked else {},
+        "uses": {str(copy): use for copy, use in copy_usages(tier, asked).items()} if asked else {},
     }
 
 
-def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
+def copy_usages(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, CopyUsage]:
     """Return this node's use of copies. Those of versions that it never saw count as needed."""
     seen = selectors.highest_applied()
     # The numbers of another region have gaps here.
@@ -81,22 +81,22 @@ def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
     by_copy = {}
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
-        by_copy[copy] = _use(tier, copy) if is_seen else Use.NEEDED
+        by_copy[copy] = _copy_usage(tier, copy) if is_seen else CopyUsage.NEEDED
     # A loss of power must not bring back an object whose copy has since been deleted.
     database.wait_for_sync()
     return by_copy
 
 
-def _use(tier: StorageClass, copy: Copy) -> Use:
+def _copy_usage(tier: StorageClass, copy: Copy) -> CopyUsage:
     if moved_versions.is_live(copy.actor, copy.seq):
         mark = moved_bodies.tier_mark(copy.actor, copy.seq)
         if mark.move < copy.move:
-            return Use.UNFINISHED
+            return CopyUsage.UNFINISHED
         if (mark.uid, mark.move) == (tier.uid, copy.move):
-            return Use.NEEDED
+            return CopyUsage.NEEDED
     if not moved_bodies.is_needed_on_disk(copy.sha256):
-        return Use.UNUSED
+        return CopyUsage.UNUSED
     if blobs.is_installed(copy.sha256) or rows.read_inline(copy.sha256) is not None:
-        return Use.ON_MY_DISK
+        return CopyUsage.ON_MY_DISK
     is_holder = identity.load().node_id in holder_ids(copy.sha256)
-    return Use.NEEDED if is_holder else Use.ON_OTHER_DISKS
+    return CopyUsage.NEEDED if is_holder else CopyUsage.ON_OTHER_DISKS

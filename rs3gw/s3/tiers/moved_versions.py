@@ -32,7 +32,7 @@ def is_live(actor: int, seq: int) -> bool:
     return _LIVE.filter(actor=actor, seq=seq).exists()
 
 
-def version(actor: int, seq: int) -> Entry | None:
+def find_live_version(actor: int, seq: int) -> Entry | None:
     pks = _LIVE.filter(actor=actor, seq=seq).values_list("pk", flat=True)
     return next(iter(rows.intact_entries(rows.read_rows(list(pks)))), None)
 
@@ -41,7 +41,7 @@ def has_objects(tier: StorageClass) -> bool:
     return _MARKS.filter(value__uid=tier.uid).exists()
 
 
-def forget_class(uid: str) -> None:
+def delete_orphaned_marks(uid: str) -> None:
     """Delete the marks of replicas that a rule has removed, because those may be sent again."""
     VersionAttribute.objects.filter(~Exists(_ITS_VERSION), name=TIER, value__uid=uid).delete()
 
@@ -51,7 +51,7 @@ def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
     return {Copy(name, entry.actor, entry.seq, move): size for name, size in entry.bodies() if size}
 
 
-def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
+def iter_marked_versions(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
     """Yield every version that was ever moved: its position, entry, mark, and time of the move."""
     query = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
     while page := list(query.filter(pk__gt=after)[:PAGE_ROWS]):
@@ -63,13 +63,13 @@ def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
         after = page[-1].pk
 
 
-def give_up(copy: Copy) -> None:
+def abandon_move(copy: Copy) -> None:
     """If the move that made a copy was never finished, consume its number, so that it never is."""
-    if entry := version(copy.actor, copy.seq):
-        write(entry, Mark(copy.move))
+    if entry := find_live_version(copy.actor, copy.seq):
+        write_mark(entry, Mark(copy.move))
 
 
-def write(entry: Entry, mark: Mark) -> bool:
+def write_mark(entry: Entry, mark: Mark) -> bool:
     """Record a move for all nodes, unless the version or the class has changed since."""
     write_modes.require_writable()
     bucket = Bucket.objects.get(pk=entry.bucket_id)

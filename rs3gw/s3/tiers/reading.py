@@ -13,18 +13,18 @@ from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity
 from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.classes import open_store
-from rs3gw.s3.tiers.core.blocks import Damaged
+from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage.errors import BodyLost
 
 if TYPE_CHECKING:
-    from rs3gw.s3.tiers.store import Store
+    from rs3gw.s3.tiers.store import EndpointStore
 
 logger = logging.getLogger(__name__)
 
 
-def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
     """Yield a checked range; nothing if there is no copy. If one fails, the next one goes on.
 
     Raises:
@@ -37,12 +37,12 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
         known = [Copy(sha256, *dot, mark.move)] if tier.uid == mark.uid else []
         try:
             store = open_store(tier)
-            for copy in _copies(store, sha256, known):
+            for copy in _candidate_copies(store, sha256, known):
                 try:
                     for chunk in store.read(copy, size_bytes, start, length):
                         start, length = start + len(chunk), length - len(chunk)
                         yield chunk
-                except Damaged as error:
+                except DamagedCopy as error:
                     damage = f"{tier.bucket}/{tier.folder}{copy} at {tier.endpoint}: {error}"
                 else:
                     return
@@ -57,7 +57,7 @@ def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[byte
         raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
 
 
-def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
+def _candidate_copies(store: "EndpointStore", sha256: str, known: list[Copy]) -> Iterator[Copy]:
     """Yield the known copy, then all others: this node may not have received the last move."""
     yield from known
     yield from (copy for copy in store.page(sha256=sha256)[0] if copy not in known)
@@ -66,7 +66,9 @@ def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
 def scrub(turn: Turn[HealingJob]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
-    for position, entry, mark, _ in moved_versions.marked(int(turn.job.cursor.removeprefix(MOVED))):
+    for position, entry, mark, _ in moved_versions.iter_marked_versions(
+        int(turn.job.cursor.removeprefix(MOVED))
+    ):
         if not turn.should_continue():
             return False
         try:
@@ -89,17 +91,17 @@ def scrub(turn: Turn[HealingJob]) -> bool:
     return True
 
 
-def for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
+def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
     node_id, seen = identity.load().node_id, set()
-    for _, entry, _, _ in moved_versions.marked():
+    for _, entry, _, _ in moved_versions.iter_marked_versions():
         for sha256, size_bytes in entry.bodies():
             if sha256 not in seen and node_id in holder_ids(sha256) and not bodies.has_body(sha256):
                 seen.add(sha256)
-                yield sha256, _unless_lost(sha256, size_bytes)
+                yield sha256, _read_unless_lost(sha256, size_bytes)
 
 
-def _unless_lost(sha256: str, size_bytes: int) -> Iterator[bytes]:
+def _read_unless_lost(sha256: str, size_bytes: int) -> Iterator[bytes]:
     # The backup counts a body that ends early as damaged, and goes on.
     with suppress(BodyLost):
-        yield from read(sha256, size_bytes, 0, size_bytes)
+        yield from read_moved_body(sha256, size_bytes, 0, size_bytes)

@@ -32,7 +32,7 @@ READ_BYTES = 512 * 1024
 DEFAULT_CLASS = "STANDARD"
 
 
-class Store:
+class EndpointStore:
     """Every method raises `EndpointFailed` when the endpoint is unreachable or refuses."""
 
     def __init__(self, tier: StorageClass) -> None:
@@ -116,7 +116,7 @@ class Store:
         """
         stored_bytes = blocks.stored_size(size_bytes)
         part_bytes = max(PART_BYTES, stored_bytes // PARTS_MAX)
-        parts = blocks.pieces(blocks.encode(paced(body), copy.sha256), part_bytes)
+        parts = blocks.rechunk(blocks.encode(paced(body), copy.sha256), part_bytes)
         chosen = {"StorageClass": self.tier.endpoint_class} if self.tier.endpoint_class else {}
         with self._request():
             if stored_bytes <= part_bytes:
@@ -152,7 +152,7 @@ class Store:
         """Read and check a whole copy."""
         try:
             return sum(map(len, paced(self.read(copy, size_bytes, 0, size_bytes)))) == size_bytes
-        except blocks.Damaged:
+        except blocks.DamagedCopy:
             return False
 
     def read(self, copy: Copy, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
@@ -170,7 +170,7 @@ class Store:
                     raise
 
     def _read_once(self, copy: Copy, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
-        first, last = blocks.span(size_bytes, start, length)
+        first, last = blocks.stored_range(size_bytes, start, length)
         with self._request():
             try:
                 response = self._client.get_object(
@@ -178,7 +178,7 @@ class Store:
                 )
             except ClientError as error:
                 if is_absent(error) or code_of(error) == "InvalidRange":
-                    raise blocks.Damaged("it is missing or too short") from None
+                    raise blocks.DamagedCopy("it is missing or too short") from None
                 if code_of(error) == "InvalidObjectState":
                     raise EndpointFailed(
                         f"{self.tier.endpoint} has archived {self.tier.folder}{copy}, and serves "

@@ -131,7 +131,7 @@ def test_permissions_sessions_history_and_targets_survive(node, has_bodies):
     config.apply(config.plan(wanted), secret_of=lambda _: "s" * 16, author="")
     sts = client_with("SHOP", "s" * 16, service="sts")
     running, ended = sts.get_session_token(), sts.get_session_token()
-    sessions.end(access_key_id=ended["Credentials"]["AccessKeyId"])
+    sessions.revoke_sessions(access_key_id=ended["Credentials"]["AccessKeyId"])
     exported = config.export()
 
     restore(made(has_bodies=has_bodies))

@@ -107,7 +107,7 @@ def sign_on(port, _):
 
 def web_identity(port, patch):
     patch.setattr(django_settings, "RS3GW_OIDC_ISSUER", f"https://127.0.0.1:{port}")
-    provider.verify("eyJhbGciOiJSUzI1NiJ9.e30.AAAA")
+    provider.verify_token("eyJhbGciOiJSUzI1NiJ9.e30.AAAA")
 
 
 def s3_endpoint(port, _):

@@ -10,7 +10,7 @@ from django.test import RequestFactory
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.regions.importing import minio_admin_api, source_bucket
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.run import Position, Walk
+from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from tests.minio_server import history
 
@@ -218,7 +218,9 @@ def test_copies_stay_if_minio_is_emptied_too_early(move):
 
 def test_lifecycle_waits_for_import_and_uses_original_dates(move):
     def expire():
-        Walk(now=clock.utcnow(), day_seconds=86_400, start=Position()).run(is_acting=True)
+        LifecycleScan(now=clock.utcnow(), day_seconds=86_400, start=Checkpoint()).run(
+            is_acting=True
+        )
         return [row["Key"] for row in move.new.list_objects_v2(Bucket=move.bucket)["Contents"]]
 
     move.mc(f"mb {move.path}")

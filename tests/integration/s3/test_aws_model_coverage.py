@@ -165,7 +165,7 @@ def test_writes_accepting_version_id_match_aws_model():
     shapes = {name: MODEL.operation_model(name) for name in SERVED}
     writes = {name: found for name, found in shapes.items() if found.http["method"] not in READS}
     known = {name for name, found in writes.items() if "VersionId" in found.input_shape.members}
-    assert known == routes.OF_VERSIONS
+    assert known == routes.VERSIONED_WRITES
 
 
 ABOUT = {

@@ -108,7 +108,7 @@ def test_preflight_without_cors_rules_or_bucket_is_forbidden(bucket):
 def allowed_origin(method, **headers):
     response, request = HttpResponse(status=404), send(method, **headers)
     assert request.bucket.name == "photos"
-    cors.add_headers_for(request, response)
+    cors.add_cors_headers(request, response)
     return response.headers.get("Access-Control-Allow-Origin")
 
 

@@ -194,7 +194,7 @@ def test_object_opened_in_browser_is_isolated_from_admin_origin(api, photos, set
     assert "Content-Security-Policy" not in open_link(own)
 
     settings.RS3GW_S3_DOMAIN = ""
-    access_keys.end_access_key(key, clock.utcnow())
+    access_keys.set_access_key_expiry(key, clock.utcnow())
     ended = open_link(link)
     assert ended.status_code == 403 and b"This access key has expired" in ended.content
 

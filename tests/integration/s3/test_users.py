@@ -67,13 +67,13 @@ def test_root_account_always_exists():
     forget()
 
     assert cached_users.display_name("root") == "root"
-    assert cached_users.user("root").is_enabled
+    assert cached_users.find_user("root").is_enabled
     assert users.get_user("root").display_name == "root"
 
 
 def test_new_account_is_replicated_to_other_nodes(alice):
     assert alice.is_account()
-    assert cached_users.user("alice") == cached_users.UserFacts(
+    assert cached_users.find_user("alice") == cached_users.CachedUser(
         "alice", "alice", "Alice A.", "alice@example.com", is_enabled=True
     )
     event = ReplicationEventRecord.objects.get(kind="put_register", key="s3_user/alice")
@@ -142,18 +142,18 @@ def test_bucket_owner_id_can_only_be_created_as_account(alice):
 def test_update_user_changes_name_email_and_enabled_flag(alice):
     users.update_user(alice, display_name="Al", email="al@example.com", is_enabled=False)
 
-    facts = cached_users.user("alice")
+    facts = cached_users.find_user("alice")
     assert (facts.display_name, facts.email, facts.is_enabled) == ("Al", "al@example.com", False)
     assert cached_users.find_by_email("AL@example.com") == "alice"
     assert cached_users.find_by_email("alice@example.com") is None
     users.update_user(alice, email="al@example.com", is_enabled=True)
-    assert cached_users.user("alice").is_enabled
+    assert cached_users.find_user("alice").is_enabled
 
 
 def test_disabling_account_disables_its_users(bob, alice):
     users.update_user(alice, is_enabled=False)
 
-    assert not cached_users.user("bob").is_enabled
+    assert not cached_users.find_user("bob").is_enabled
     assert S3User.objects.get(user_id="bob").is_enabled
 
 
@@ -174,8 +174,8 @@ def test_user_is_deleted_only_when_it_owns_nothing(bob, alice):
     access_keys.delete_access_key(key)
     users.delete_user(bob)
 
-    assert cached_users.user("bob") is None
-    assert not cached_users.is_known("bob")
+    assert cached_users.find_user("bob") is None
+    assert not cached_users.user_exists("bob")
     with pytest.raises(users.NoSuchUser):
         users.update_user(bob, display_name="Bob")
     bucket = bucket_writes.create_bucket(name="photos", owner="alice")
@@ -229,10 +229,10 @@ def test_replicated_user_change_is_applied(alice):
     value = register_value("alice")
     receive_register("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
 
-    assert cached_users.user("alice").display_name == "Elsewhere"
+    assert cached_users.find_user("alice").display_name == "Elsewhere"
     assert users.get_user("alice").policies == {"p": POLICY}
     receive_register("alice", None, seq=2, later_ms=2)
-    assert cached_users.user("alice") is None
+    assert cached_users.find_user("alice") is None
 
 
 def test_concurrent_update_does_not_reenable_disabled_user(alice):
@@ -240,10 +240,10 @@ def test_concurrent_update_does_not_reenable_disabled_user(alice):
     users.update_user(alice, is_enabled=False)
     receive_register("alice", {**before, "display_name": "Elsewhere"}, later_ms=60_000)
 
-    assert not cached_users.user("alice").is_enabled
+    assert not cached_users.find_user("alice").is_enabled
     known = register_value("alice")
     receive_register("alice", {**known, "is_enabled": True}, seq=2, later_ms=61_000)
-    assert cached_users.user("alice").is_enabled
+    assert cached_users.find_user("alice").is_enabled
 
 
 def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
@@ -260,8 +260,8 @@ def test_access_key_from_older_release_creates_owner_account(alice):
     del value["account"]
     receive_register("OLDER", {**value, "owner": "free text"}, scope="access_key")
 
-    assert cached_users.user("free text").is_account()
-    assert cached_users.user("free text").is_enabled
+    assert cached_users.find_user("free text").is_account()
+    assert cached_users.find_user("free text").is_enabled
 
 
 def test_access_key_of_unknown_user_creates_no_account(bob):
@@ -273,7 +273,7 @@ def test_access_key_of_unknown_user_creates_no_account(bob):
     receive_register("BOBSKEY", value, scope="access_key")
 
     assert AccessKey.objects.get(access_key_id="BOBSKEY").owner == "bob"
-    assert cached_users.user("bob") is None
+    assert cached_users.find_user("bob") is None
 
 
 def test_replicated_access_key_does_not_restore_deleted_account(alice):
@@ -283,7 +283,7 @@ def test_replicated_access_key_does_not_restore_deleted_account(alice):
     users.delete_user(alice)
     receive_register("CONCURRENT", value, scope="access_key")
 
-    assert cached_users.user("alice") is None
+    assert cached_users.find_user("alice") is None
 
 
 @pytest.mark.parametrize(
@@ -335,7 +335,7 @@ def test_user_is_cached_for_one_second_and_loaded_in_one_query(alice, monkeypatc
         connection,
     ) as captured:
         for _ in range(50):
-            cached_users.user("alice")
+            cached_users.find_user("alice")
             cached_users.account_of("alice")
             cached_users.display_name("alice")
     S3User.objects.filter(user_id="alice").update(display_name="By the worker")
@@ -348,14 +348,14 @@ def test_user_is_cached_for_one_second_and_loaded_in_one_query(alice, monkeypatc
 
 @pytest.mark.parametrize("user_id", ["", "\0", "a" * 10_000, "é", "' OR 1=1 --"])
 def test_malformed_user_id_is_not_found(user_id):
-    assert cached_users.user(user_id) is None
+    assert cached_users.find_user(user_id) is None
     assert cached_users.display_name(user_id) == user_id
 
 
 def test_user_lookup_uses_index(alice):
     plan = "EXPLAIN QUERY PLAN " if connection.vendor == "sqlite" else "EXPLAIN "
     with connection.cursor() as cursor:
-        cursor.execute(plan + cached_users._FIND, ("alice",))
+        cursor.execute(plan + cached_users._FIND_USER, ("alice",))
         text = json.dumps(cursor.fetchall(), default=str)
 
     assert connection.vendor != "sqlite" or "SCAN" not in text
@@ -389,6 +389,6 @@ def test_legacy_owners_become_accounts():
     forget()
 
     assert {user.user_id for user in S3User.objects.all()} == {"root", "old name", "olga"}
-    assert cached_users.user("old name").is_account()
+    assert cached_users.find_user("old name").is_account()
     users.update_user(users.get_user("old name"), display_name="New")
     assert cached_users.display_name("old name") == "New"

@@ -87,9 +87,9 @@ def move_to(name):
         "move_to": name,
         "move_days": "0",
     }
-    form = handlers.of("lifecycle").form(rule, photos(), "", 0)
+    form = handlers.get_handler("lifecycle").form(rule, photos(), "", 0)
     assert form.is_valid(), form.errors
-    handlers.of("lifecycle").save_form(form, "")
+    handlers.get_handler("lifecycle").save_form(form, "")
     return tier
 
 
@@ -173,7 +173,7 @@ def test_move_job_resumes_from_checkpoint(tier):
 def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch):
     entries = [put("old/a"), put("old/b")]
     put("old/deleted")
-    write, written = moved_versions.write, []
+    write, written = moved_versions.write_mark, []
 
     def overtaken(entry, mark):
         delete("old/deleted")
@@ -184,7 +184,7 @@ def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch)
         written.append(write(entry, mark))
         return written[-1]
 
-    monkeypatch.setattr(moved_versions, "write", overtaken)
+    monkeypatch.setattr(moved_versions, "write_mark", overtaken)
     run(3)
     assert (written, len(remote_keys(tier)), read("old/a")) == ([False], 2, DATA)
 
@@ -193,7 +193,7 @@ def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch)
 def test_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
     name = put("old/a").sha256
     with monkeypatch.context() as killed:
-        killed.setattr(moved_versions, "write", lambda *_: False)
+        killed.setattr(moved_versions, "write_mark", lambda *_: False)
         run(3)
     assert blobs.has_file(name)
     assert remote_keys(tier)
@@ -348,7 +348,7 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     assert blobs.file_path(name).read_bytes() == DATA
     delete("old/a")
     run(2)
-    assert (len(remote_keys(tier)), classes.cost(tier).problems) == (2, [job.RESTORED])
+    assert (len(remote_keys(tier)), classes.cost(tier).problems) == (2, [job.RESTORED_MESSAGE])
     classes.confirm_restore(tier)
     run(2)
     assert [name in key for key in remote_keys(tier)] == [False]
@@ -369,10 +369,10 @@ def test_class_and_endpoint_cannot_be_removed_while_they_hold_objects(tier, mini
     classes.remove(tier, author="")
     delete_region(region=region)
     assert read("old/a") == DATA
-    document = handlers.of("lifecycle").read(photos())
-    handlers.of("lifecycle").write(photos(), document, author="")
+    document = handlers.get_handler("lifecycle").read(photos())
+    handlers.get_handler("lifecycle").write(photos(), document, author="")
     with pytest.raises(S3Error, match="StorageClass must be"):
-        handlers.of("lifecycle").write(photos(), document.replace("COLD", "X"), author="")
+        handlers.get_handler("lifecycle").write(photos(), document.replace("COLD", "X"), author="")
 
 
 def test_objects_stay_readable_after_peer_removes_endpoint():

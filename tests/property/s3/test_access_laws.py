@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.s3.core.policies.acl import ALL_USERS, AUTHENTICATED_USERS, PERMISSIONS, Acl, Grant
-from rs3gw.s3.core.policies.decision import Question, decide
+from rs3gw.s3.core.policies.decision import AccessQuery, decide
 from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.s3.core.policies.ownership import OWNERSHIPS, PublicAccessBlock
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
@@ -33,7 +33,7 @@ grants = st.builds(
 acls = st.none() | st.lists(grants, max_size=3).map(lambda found: Acl("1", tuple(found)))
 flags = st.booleans()
 questions = st.builds(
-    Question,
+    AccessQuery,
     principal=st.sampled_from(PEOPLE),
     action=st.sampled_from(ACTIONS),
     resource=st.just("arn:aws:s3:::b/k"),

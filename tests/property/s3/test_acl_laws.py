@@ -17,12 +17,12 @@ from rs3gw.s3.core.policies.acl import (
     canned_acl,
     from_json,
     to_json,
-    without_public,
+    without_public_grants,
 )
-from rs3gw.s3.core.policies.acl_documents import Directory, acl_from_headers, parse_acl
+from rs3gw.s3.core.policies.acl_documents import AccountDirectory, acl_from_headers, parse_acl
 from rs3gw.s3.core.policies.model import ANONYMOUS, Principal
 
-EVERYONE = Directory(known=lambda _: True, resolve=lambda _: None)
+EVERYONE = AccountDirectory(known=lambda _: True, resolve=lambda _: None)
 HEADERS = {
     permission: f"x-amz-grant-{permission.lower().replace('_', '-')}" for permission in PERMISSIONS
 }
@@ -72,9 +72,9 @@ def test_grants_round_trip_through_headers(found):
 def test_full_control_implies_all_permissions_and_grants_are_additive(acl, who, permission):
     if allows(acl, who, "FULL_CONTROL"):
         assert allows(acl, who, permission)
-    if allows(without_public(acl), who, permission):
+    if allows(without_public_grants(acl), who, permission):
         assert allows(acl, who, permission)
-    assert not allows(without_public(acl), ANONYMOUS, permission)
+    assert not allows(without_public_grants(acl), ANONYMOUS, permission)
 
 
 @given(st.text(max_size=60))

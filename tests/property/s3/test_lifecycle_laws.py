@@ -13,8 +13,8 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     LifecycleRule,
     NoncurrentExpiration,
     VersionFacts,
-    decide_key,
-    decide_upload,
+    deletions_for_key,
+    should_abort_upload,
 )
 
 START = datetime(2026, 1, 15, 10, 30, tzinfo=UTC)
@@ -68,14 +68,14 @@ def histories(draw):
 
 def decide(rules, history):
     versions, now, day_seconds = history
-    return decide_key(rules, "a/key", versions, now=now, day_seconds=day_seconds)
+    return deletions_for_key(rules, "a/key", versions, now=now, day_seconds=day_seconds)
 
 
 @given(RULES, histories())
 def test_disabled_rule_never_acts(rules, history):
     disabled = [replace(rule, is_enabled=False) for rule in rules]
     assert decide(disabled, history) == []
-    assert not decide_upload(
+    assert not should_abort_upload(
         disabled, "a/key", START, now=START + timedelta(days=999), day_seconds=1
     )
     enabled = [rule for rule in rules if rule.is_enabled]
@@ -105,7 +105,7 @@ def test_adding_days_never_expires_anything_earlier(rules, history, days):
     assert targets(decide(patient, history)) <= targets(decide(rules, history))
     now, day_seconds = history[1:]
     upload = {"now": now, "day_seconds": day_seconds}
-    assert decide_upload(rules, "a/key", START, **upload) or not decide_upload(
+    assert should_abort_upload(rules, "a/key", START, **upload) or not should_abort_upload(
         patient, "a/key", START, **upload
     )
 
@@ -165,7 +165,7 @@ def test_batched_versions_get_same_actions_as_unbatched(rules, history, size):
     found, newer = [], 0
     for start in range(0, len(versions), size):
         part = versions[start : start + size]
-        found += decide_key(
+        found += deletions_for_key(
             rules,
             "a/key",
             part,

@@ -7,7 +7,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.model import Ask, Policy, Principal
+from rs3gw.s3.core.policies.model import Policy, PolicyQuery, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.s3.core.policies.wildcard import compile_pattern, no_variables
 
@@ -41,7 +41,7 @@ statements = st.fixed_dictionaries(
 )
 documents = st.lists(statements, min_size=1, max_size=5)
 asks = st.builds(
-    Ask,
+    PolicyQuery,
     st.sampled_from(PEOPLE),
     st.sampled_from(ACTIONS),
     st.sampled_from(["arn:aws:s3:::b", "arn:aws:s3:::b/a", "arn:aws:s3:::b/c"]),

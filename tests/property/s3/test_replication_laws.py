@@ -11,7 +11,7 @@ from rs3gw.s3.replication_rules.core.conversion import documents_of
 from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentFilter,
     DocumentRule,
-    Switch,
+    StatusElement,
     from_json,
     parse_replication,
     replication_xml,
@@ -31,7 +31,7 @@ FILTERS = st.one_of(
     st.builds(DocumentFilter, tags=TAGS.map(lambda tags: tags[:1])),
     st.builds(DocumentFilter, prefix=TEXTS, tags=TAGS, is_and=st.just(True)),
 )
-LIMITS = st.builds(Switch, is_enabled=st.just(True), minutes=st.integers(1, 99))
+LIMITS = st.builds(StatusElement, is_enabled=st.just(True), minutes=st.integers(1, 99))
 SECOND = st.builds(
     DocumentRule,
     rule_id=st.text("abc-:_ é", min_size=1, max_size=80).filter(lambda text: text == text.strip()),

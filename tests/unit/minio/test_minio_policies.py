@@ -6,7 +6,7 @@ import pytest
 
 from rs3gw.minio.core.policy_conversion import convert
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.model import Ask, Principal
+from rs3gw.s3.core.policies.model import PolicyQuery, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 
 ALL = {"Action": "s3:*", "Resource": "arn:aws:s3:::*"}
@@ -16,7 +16,7 @@ BY_LDAP = "arn:aws:s3:::data/${ldap:username}/*"
 def decide(statement, action):
     notes = []
     policy = parse_user_policy(convert({"Statement": [statement]}, notes))
-    ask = Ask(Principal("minio", "ann", "ann"), action, "arn:aws:s3:::data/ann/a")
+    ask = PolicyQuery(Principal("minio", "ann", "ann"), action, "arn:aws:s3:::data/ann/a")
     return policy.decide(ask), bool(notes)
 
 

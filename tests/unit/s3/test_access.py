@@ -6,7 +6,12 @@ import pytest
 
 from rs3gw.s3.core.policies.acl import ALL_USERS, AUTHENTICATED_USERS, Acl, Grant, canned_acl
 from rs3gw.s3.core.policies.actions import actions_of
-from rs3gw.s3.core.policies.decision import BUCKET_PERMISSIONS, OBJECT_PERMISSIONS, Question, decide
+from rs3gw.s3.core.policies.decision import (
+    BUCKET_PERMISSIONS,
+    OBJECT_PERMISSIONS,
+    AccessQuery,
+    decide,
+)
 from rs3gw.s3.core.policies.model import ANONYMOUS, Principal
 from rs3gw.s3.core.policies.ownership import PublicAccessBlock
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
@@ -34,7 +39,7 @@ def allowed(*, users=None, action="s3:GetObject", **fields):
     """Return who is allowed; users have the policies `users`."""
     asked = {"object_owner": "owner", "bucket_owner": "owner", "ownership": "ObjectWriter"} | fields
     questions = [
-        Question(p, action, f"{BUCKET}/cat.jpg", user_policies=users or (), **asked)
+        AccessQuery(p, action, f"{BUCKET}/cat.jpg", user_policies=users or (), **asked)
         for p in EVERYONE
     ]
     return {question.principal for question in questions if decide(question)}

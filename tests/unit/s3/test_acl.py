@@ -15,13 +15,13 @@ from rs3gw.s3.core.policies.acl import (
     from_json,
     is_public_acl,
     to_json,
-    without_public,
+    without_public_grants,
 )
-from rs3gw.s3.core.policies.acl_documents import Directory, acl_from_headers, parse_acl
+from rs3gw.s3.core.policies.acl_documents import AccountDirectory, acl_from_headers, parse_acl
 from rs3gw.s3.core.policies.model import ANONYMOUS, Principal
 from rs3gw.s3.core.xml import parse
 
-DIRECTORY = Directory(known={"alice", "bob"}.__contains__, resolve={"b@x.org": "bob"}.get)
+DIRECTORY = AccountDirectory(known={"alice", "bob"}.__contains__, resolve={"b@x.org": "bob"}.get)
 ALICE, BOB = Principal("alice", "alice"), Principal("bob", "bob")
 OWN = Grant("alice", "FULL_CONTROL")
 
@@ -191,8 +191,8 @@ def test_public_groups_match_all_users_or_authenticated_users():
     assert [allows(signed, p, "READ") for p in (BOB, ANONYMOUS)] == [True, False]
     assert [allows(logs, p, "READ") for p in (BOB, ANONYMOUS)] == [False, False]
     assert [is_public_acl(a) for a in (everybody, signed, logs)] == [True, True, False]
-    assert without_public(everybody).grants == without_public(signed).grants == ()
-    assert without_public(logs) == logs
+    assert without_public_grants(everybody).grants == without_public_grants(signed).grants == ()
+    assert without_public_grants(logs) == logs
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ def read(**headers):
 
 
 def is_range_sent(value):
-    return conditional_requests.is_range_wanted(
+    return conditional_requests.if_range_matches(
         {"if-range": value}, etag="abc", last_modified=WRITTEN
     )
 

@@ -112,7 +112,7 @@ def rule(*origins, methods=("GET",), **more):
 
 
 def match_cors(rules, origin, method="GET", headers=()):
-    return cors_rules.match(rules, origin=origin, method=method, request_headers=headers)
+    return cors_rules.match_request(rules, origin=origin, method=method, request_headers=headers)
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ def refused(code, message=None):
 
 
 def begin_encryption(headers):
-    return encryption.begin(headers, Bucket(name="b", incarnation="0" * 32))
+    return encryption.for_new_object(headers, Bucket(name="b", incarnation="0" * 32))
 
 
 @pytest.mark.parametrize(

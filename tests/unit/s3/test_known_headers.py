@@ -46,14 +46,16 @@ def test_unsupported_header_list_matches_aws_model():
     }
     assert {name for name in names if "-fwd-" not in name} == known_headers.NOT_SERVED
     for name in names:
-        assert refused_header(known_headers.check, "PutObject", {name: "1"}) == name
+        assert refused_header(known_headers.check_headers, "PutObject", {name: "1"}) == name
 
 
 def test_supported_headers_are_neither_refused_nor_ignored():
     for operation, name, is_served in members_at("header"):
         if is_served:
             is_read = s3_model.model().operation_model(operation).http["method"] in routes.READS
-            assert known_headers.check(operation, {name.lower(): "1"}, is_read=is_read) == []
+            assert (
+                known_headers.check_headers(operation, {name.lower(): "1"}, is_read=is_read) == []
+            )
 
 
 def test_writes_refuse_unsupported_parameters_of_aws_model():
@@ -70,15 +72,15 @@ def test_writes_refuse_unsupported_parameters_of_aws_model():
 def test_unknown_header_with_known_prefix_is_refused_on_writes(family):
     name = f"x-amz-{family}-newest"
     for operation in ("PutObject", "DeleteObject", "CreateBucket"):
-        assert refused_header(known_headers.check, operation, {name: "1"}) == name
+        assert refused_header(known_headers.check_headers, operation, {name: "1"}) == name
     assert refused_header(known_headers.check_trailers, [name]) == name
-    assert known_headers.check("GetObject", {name: "1"}, is_read=True) == [name]
+    assert known_headers.check_headers("GetObject", {name: "1"}, is_read=True) == [name]
 
 
 @pytest.mark.parametrize("name", ["x-amz-newest", "x-amz-iffy", "x-amz-writer", "x-amz-version-id"])
 def test_other_unknown_headers_are_ignored(name):
     headers = {name: "1", "x-amz-meta-a": "b", "x-trace": "1", "x-amz-acl": "private"}
-    assert known_headers.check("PutObject", headers) == [name]
+    assert known_headers.check_headers("PutObject", headers) == [name]
     assert known_headers.check_trailers([name, "x-amz-checksum-crc32", "x-trace"]) == [name]
 
 

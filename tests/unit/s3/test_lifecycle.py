@@ -12,10 +12,10 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     NoncurrentExpiration,
     Transition,
     VersionFacts,
-    decide_key,
-    decide_upload,
+    deletions_for_key,
     expiration_header,
-    storage_class,
+    should_abort_upload,
+    transitioned_class,
 )
 
 WRITTEN = datetime(2026, 1, 15, 10, 30, tzinfo=UTC)
@@ -40,7 +40,7 @@ def old(version_id, seconds, **more):
 
 def due_actions(rule, *versions, seconds=0.0, day_seconds=10, key="logs/a", **more):
     now = WRITTEN + timedelta(seconds=seconds)
-    found = decide_key([rule], key, versions, now=now, day_seconds=day_seconds, **more)
+    found = deletions_for_key([rule], key, versions, now=now, day_seconds=day_seconds, **more)
     return [(act.kind, act.version_id) for act in found]
 
 
@@ -55,7 +55,7 @@ def test_object_expires_at_exact_age_with_shortened_day():
 def test_object_expires_at_next_midnight_with_real_day():
     last_second = datetime(2026, 1, 18, 23, 59, 59, tzinfo=UTC)
     midnight = datetime(2026, 1, 19, tzinfo=UTC)
-    decide = [decide_key([EXPIRES], "a", [current()], now=now, day_seconds=DAY)
+    decide = [deletions_for_key([EXPIRES], "a", [current()], now=now, day_seconds=DAY)
               for now in (last_second, midnight)]  # fmt: skip
     assert [len(found) for found in decide] == [0, 1]
     assert decide[1][0].rule_id == "e"
@@ -144,7 +144,7 @@ def test_uploads_are_aborted_by_their_age_and_prefix():
 
     def decide(chosen, key, seconds):
         now = WRITTEN + timedelta(seconds=seconds)
-        return decide_upload(chosen, key, WRITTEN, now=now, day_seconds=10)
+        return should_abort_upload(chosen, key, WRITTEN, now=now, day_seconds=10)
 
     assert [decide(rules, "logs/a", seconds) for seconds in (19, 20)] == [False, True]
     assert not decide(rules, "other", 1000)
@@ -180,7 +180,9 @@ def test_latest_due_transition_sets_storage_class():
 
     def label(facts, seconds, newer=0):
         now = WRITTEN + timedelta(seconds=seconds)
-        return storage_class([rule], "a", facts, now=now, day_seconds=10, newer_noncurrent=newer)
+        return transitioned_class(
+            [rule], "a", facts, now=now, day_seconds=10, newer_noncurrent=newer
+        )
 
     found = [label(current(), seconds) for seconds in (9, 10, 29, 30)]
     assert found == ["", "STANDARD_IA", "STANDARD_IA", "GLACIER"]

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from rs3gw.common import clock, hlc
 from rs3gw.s3 import response
 from rs3gw.s3.core import xml
-from rs3gw.s3.objects.list_operations import contents, iso_ms
+from rs3gw.s3.objects.list_operations import contents_xml, iso_ms
 from rs3gw.storage.listing import Listed
 
 YEAR_2100_MS = 4_102_444_800_000
@@ -23,13 +23,13 @@ def line(key="a", **changes):
 
 def parsed(*lines, encoding="", owner=""):
     """Return the objects as a client reads them."""
-    text = contents(lines, encoding, owner)
+    text = contents_xml(lines, encoding, owner)
     return list(ElementTree.fromstring(f"<page>{text}</page>"))
 
 
 @given(st.integers(0, YEAR_2100_MS))
 def test_listing_timestamp_format_matches_other_responses(milliseconds):
-    assert iso_ms(milliseconds) == response.iso(clock.from_ms(milliseconds))
+    assert iso_ms(milliseconds) == response.iso_date(clock.from_ms(milliseconds))
 
 
 @given(st.lists(st.text(st.characters(codec="utf-8"))), st.sampled_from(["", "url"]))

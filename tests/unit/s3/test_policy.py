@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from rs3gw.s3.core.policies.model import ANONYMOUS, Ask, Principal, is_public
+from rs3gw.s3.core.policies.model import ANONYMOUS, PolicyQuery, Principal, is_public
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy, parse_user_policy
 
 OWNER = Principal("111122223333", "111122223333")
@@ -33,7 +33,7 @@ def user_policy(version="2012-10-17", **statement):
 
 
 def access_request(principal=OTHER, action="s3:GetObject", resource=f"{BUCKET}/cat.jpg", **context):
-    return Ask(principal, action, resource, {"aws:sourceip": ("203.0.113.9",)} | context)
+    return PolicyQuery(principal, action, resource, {"aws:sourceip": ("203.0.113.9",)} | context)
 
 
 def test_public_policy_allows_only_listed_action_and_resource():
@@ -90,7 +90,7 @@ def test_service_principal_matches_service_name_in_context():
 def test_by_name_check_ignores_account_wide_allow_but_not_deny():
     policy = bucket_policy({"Principal": {"AWS": "444455556666"}})
     deny = bucket_policy({"Principal": {"AWS": "444455556666"}, "Effect": "Deny"})
-    by_name = Ask(BOB, "s3:GetObject", BUCKET, {}, by_name=True)
+    by_name = PolicyQuery(BOB, "s3:GetObject", BUCKET, {}, by_name=True)
     assert policy.decide(by_name) == "none"
     assert deny.decide(by_name) == "deny"
 

@@ -28,7 +28,7 @@ def when(key, operator="StringEquals", value="x"):
 
 def refusal(policy, bucket="b", **options):
     with pytest.raises(PolicyError) as caught:
-        review.check(policy, bucket=bucket, **options)
+        review.validate_policy(policy, bucket=bucket, **options)
     assert caught.value.code == "MalformedPolicy"
     return caught.value.message
 
@@ -92,7 +92,7 @@ def test_unknown_condition_key_is_refused_with_suggestion(written, likely, bucke
 def test_mistake_is_refused_in_bucket_policy_but_warned_in_user_policy(parts, words):
     assert words in refusal(text(**parts))
     for_users = text(**parts, bucket="")
-    review.check(for_users)
+    review.validate_policy(for_users)
     assert review.warnings(for_users) or parts["action"] in (
         "sts:AssumeRole",
         "s3:ListAllMyBuckets",
@@ -101,9 +101,9 @@ def test_mistake_is_refused_in_bucket_policy_but_warned_in_user_policy(parts, wo
 
 def test_every_aws_action_is_accepted():
     for action in action_names.KNOWN:
-        review.check(text(action.name, bucket=""))
+        review.validate_policy(text(action.name, bucket=""))
         if action.scope != "account":
-            review.check(text(action.name), bucket="b")
+            review.validate_policy(text(action.name), bucket="b")
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_every_aws_action_is_accepted():
 def test_recommended_policies_have_no_warning(parts):
     for bucket in ("b", ""):
         policy = text(**parts, bucket=bucket)
-        review.check(policy, bucket=bucket)
+        review.validate_policy(policy, bucket=bucket)
         assert review.warnings(policy, bucket=bucket) == []
 
 
@@ -156,7 +156,7 @@ def test_templates_have_no_warning():
 )
 def test_ineffective_policy_element_is_accepted_with_warning(parts, words, never_matches):
     policy = text(**parts, Sid="Mine")
-    review.check(policy, bucket="b")
+    review.validate_policy(policy, bucket="b")
     found = review.review(policy, bucket="b")
     [warning] = found.warnings
     assert warning.startswith("Statement 1 (Mine)")
@@ -168,7 +168,7 @@ def test_stored_invalid_policy_loads_is_flagged_and_can_be_resaved():
     stored = text("s3:DeleteObjects")
     parse_bucket_policy(stored, bucket="b")
     assert review.review(stored, bucket="b").never_matches
-    review.check(json.dumps(json.loads(stored)), bucket="b", stored=stored)
+    review.validate_policy(json.dumps(json.loads(stored)), bucket="b", stored=stored)
     assert refusal(text("s3:DeleteObjects", "Allow"), stored=stored)
 
 

@@ -125,19 +125,20 @@ def test_key_length_limit_counts_bytes():
 )
 def test_request_is_routed_to_operation(method, bucket, key, query, operation):
     assert (
-        routes.operation_of(method, routes.Target(bucket, key), query, is_copy=False) == operation
+        routes.resolve_operation(method, routes.Target(bucket, key), query, is_copy=False)
+        == operation
     )
 
 
 def test_put_with_copy_source_routes_to_copy_object():
     target = routes.Target("b", "k")
-    assert routes.operation_of("PUT", target, {}, is_copy=True) == "CopyObject"
+    assert routes.resolve_operation("PUT", target, {}, is_copy=True) == "CopyObject"
 
 
 @pytest.mark.parametrize("sub_resource", ["torrent", "analytics", "inventory", "metrics", "select"])
 def test_unsupported_subresource_returns_not_implemented(sub_resource):
     with refused("NotImplemented"):
-        routes.operation_of("GET", routes.Target("b"), {sub_resource: ""}, is_copy=False)
+        routes.resolve_operation("GET", routes.Target("b"), {sub_resource: ""}, is_copy=False)
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
@@ -145,7 +146,7 @@ def test_unsupported_subresource_returns_not_implemented(sub_resource):
 @pytest.mark.parametrize("sub_resource", ["annotation", "renameObject", "metadataTable", "newest"])
 def test_unknown_subresource_does_not_fall_back_to_plain_operation(method, key, sub_resource):
     with refused("NotImplemented"):
-        routes.operation_of(method, routes.Target("b", key), {sub_resource: ""}, is_copy=False)
+        routes.resolve_operation(method, routes.Target("b", key), {sub_resource: ""}, is_copy=False)
 
 
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
@@ -153,7 +154,7 @@ def test_unknown_subresource_does_not_fall_back_to_plain_operation(method, key, 
 @pytest.mark.parametrize("name", ["position", "annotationName", "uploadid", "VersionID"])
 def test_write_with_a_parameter_of_another_operation_is_refused(method, key, name):
     with refused("NotImplemented"):
-        routes.operation_of(method, routes.Target("b", key), {name: "6"}, is_copy=False)
+        routes.resolve_operation(method, routes.Target("b", key), {name: "6"}, is_copy=False)
 
 
 @pytest.mark.parametrize(
@@ -167,7 +168,7 @@ def test_write_with_a_parameter_of_another_operation_is_refused(method, key, nam
 )
 def test_write_with_ambiguous_query_is_refused(method, query):
     with refused("NotImplemented"):
-        routes.operation_of(method, routes.Target("b", "k"), query, is_copy=False)
+        routes.resolve_operation(method, routes.Target("b", "k"), query, is_copy=False)
 
 
 @pytest.mark.parametrize(
@@ -180,13 +181,13 @@ def test_write_with_ambiguous_query_is_refused(method, query):
 )
 def test_version_id_is_refused_on_writes_that_do_not_support_it(method, key, query):
     with refused("InvalidArgument"):
-        routes.operation_of(method, routes.Target("b", key), query, is_copy=False)
+        routes.resolve_operation(method, routes.Target("b", key), query, is_copy=False)
 
 
 def test_unknown_x_id_operation_is_refused():
     with refused("NotImplemented"):
         query = {"x-id": "ListDirectoryBuckets"}
-        routes.operation_of("GET", routes.Target(), query, is_copy=False)
+        routes.resolve_operation("GET", routes.Target(), query, is_copy=False)
 
 
 @pytest.mark.parametrize(
@@ -211,7 +212,7 @@ def test_unknown_x_id_operation_is_refused():
 def test_harmless_parameters_are_ignored(method, query, is_signed):
     plain = {"PUT": "PutObject", "GET": "GetObject", "DELETE": "DeleteObject"}[method]
     target = routes.Target("b", "k")
-    found = routes.operation_of(method, target, query, is_copy=False, is_signed=is_signed)
+    found = routes.resolve_operation(method, target, query, is_copy=False, is_signed=is_signed)
     assert found == plain
 
 
@@ -224,12 +225,12 @@ def test_harmless_parameters_are_ignored(method, query, is_signed):
     ],
 )
 def test_bucket_and_key_are_parsed_from_host_and_path(path, host, target):
-    assert routes.target_of(path, host, "s3.example.com") == target
+    assert routes.parse_target(path, host, "s3.example.com") == target
 
 
 def test_path_that_is_not_utf8_is_refused():
     with refused("InvalidArgument"):
-        routes.target_of("/b/%FF", "h", "")
+        routes.parse_target("/b/%FF", "h", "")
 
 
 # --- XML -----------------------------------------------------------------------------------
@@ -416,7 +417,7 @@ def claim(**changes):
         "signature": "0" * 64,
         "amz_date": "20260102T030405Z",
     }
-    return signature_v4.Claim(**(fields | changes))
+    return signature_v4.SignatureParams(**(fields | changes))
 
 
 def test_clock_skew_is_limited_to_fifteen_minutes():
@@ -446,7 +447,9 @@ def test_presigned_url_is_valid_until_it_expires():
 )
 def test_malformed_authorization_header_is_refused(header):
     with refused("AuthorizationHeaderMalformed"):
-        signature_v4.claim_from_headers({"authorization": header, "x-amz-date": "20260102T030405Z"})
+        signature_v4.parse_header_signature(
+            {"authorization": header, "x-amz-date": "20260102T030405Z"}
+        )
 
 
 # --- checksums -----------------------------------------------------------------------------

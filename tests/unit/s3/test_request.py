@@ -3,7 +3,7 @@
 import pytest
 from django.test import RequestFactory
 
-from rs3gw.s3.request import UNDERSCORED, S3Request
+from rs3gw.s3.request import UNDERSCORED_HEADERS, S3Request
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_absolute_url_and_plain_path_yield_path_and_query(target, path, query):
 
 def test_underscore_is_allowed_only_in_metadata_header_names():
     others = {"x-amz-meta-a_b": "1", "x-amz_acl": "public-read", "content_length": "5"}
-    request = S3Request.of(RequestFactory().get("/", **{UNDERSCORED: others}))
+    request = S3Request.of(RequestFactory().get("/", **{UNDERSCORED_HEADERS: others}))
     assert {name: request.headers.get(name) for name in others} == {
         "x-amz-meta-a_b": "1",
         "x-amz_acl": None,

@@ -4,15 +4,15 @@ import pytest
 from django.http import HttpResponse
 from django.http.response import BadHeaderError
 
-from rs3gw.s3.response import Answer
+from rs3gw.s3.response import S3Response
 
 
 def test_response_has_same_attributes_as_django_response():
-    assert vars(Answer()).keys() == vars(HttpResponse(status=200)).keys()
+    assert vars(S3Response()).keys() == vars(HttpResponse(status=200)).keys()
 
 
 def test_headers_are_case_insensitive_and_case_preserving():
-    answer = Answer(b"body", 206)
+    answer = S3Response(b"body", 206)
     answer["ETag"] = '"1"'
     answer["etag"] = '"2"'
     assert answer["ETAG"] == answer.headers["ETag"] == '"2"'
@@ -26,10 +26,10 @@ def test_headers_are_case_insensitive_and_case_preserving():
 @pytest.mark.parametrize("value", ["a\r\nSet-Cookie: b=1", "a\nb", "a\rb"])
 def test_header_value_with_newline_is_refused(value):
     with pytest.raises(BadHeaderError):
-        Answer()["x-amz-meta-a"] = value
+        S3Response()["x-amz-meta-a"] = value
 
 
 def test_non_ascii_header_is_encoded_like_django():
-    mine, theirs = Answer(), HttpResponse()
+    mine, theirs = S3Response(), HttpResponse()
     mine["x-amz-meta-a"] = theirs["x-amz-meta-a"] = "naïve 漢字"
     assert mine["x-amz-meta-a"] == theirs["x-amz-meta-a"]

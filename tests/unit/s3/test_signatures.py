@@ -42,9 +42,9 @@ def is_recognised(request, *, path, secret=SECRET):
     headers.setdefault("host", "127.0.0.1:9000")
     pairs = signature_v4.parse_query(request.url.partition("?")[2])
     if "authorization" in headers:
-        claim = signature_v4.claim_from_headers(headers)
+        claim = signature_v4.parse_header_signature(headers)
     else:
-        claim = signature_v4.claim_from_query(pairs)
+        claim = signature_v4.parse_query_signature(pairs)
     canonical = signature_v4.canonical_request(
         method=request.method,
         path=signature_v4.canonical_path(path),

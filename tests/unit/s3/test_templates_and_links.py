@@ -4,7 +4,7 @@ import pytest
 
 from rs3gw.s3.core import presigned_urls, routes, signature_v4
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
-from rs3gw.s3.core.policies.templates import TEMPLATES, describe, policy_text
+from rs3gw.s3.core.policies.templates import TEMPLATES, describe_template_policy, policy_text
 
 
 @pytest.mark.parametrize("kind", TEMPLATES)
@@ -12,8 +12,8 @@ from rs3gw.s3.core.policies.templates import TEMPLATES, describe, policy_text
 def test_template_policy_is_valid_and_recognized(kind, bucket):
     text = policy_text(kind, bucket)
     parse_user_policy(text)
-    assert describe(text) == f"{TEMPLATES[kind].label}: {bucket or 'all buckets'}"
-    assert describe(text + " ") == describe("{}") == ""
+    assert describe_template_policy(text) == f"{TEMPLATES[kind].label}: {bucket or 'all buckets'}"
+    assert describe_template_policy(text + " ") == describe_template_policy("{}") == ""
 
 
 @pytest.mark.parametrize("key", ["a/b", "..", "../../x", "./a", "a/.", "...", "a//b"])
@@ -29,5 +29,5 @@ def test_presigned_url_path_has_no_dot_segments(key):
     )
     path = url.removeprefix("http://node:9000").partition("?")[0]
     assert not {".", ".."} & set(path.split("/"))
-    assert routes.target_of(path, "node:9000", "") == routes.Target("photos", key)
+    assert routes.parse_target(path, "node:9000", "") == routes.Target("photos", key)
     assert signature_v4.canonical_path(path) == f"/photos/{key}"

@@ -7,7 +7,7 @@ import pytest
 
 from rs3gw.s3.tiers.core import blocks
 from rs3gw.s3.tiers.core.blocks import BLOCK_BYTES, FRAME_BYTES
-from rs3gw.s3.tiers.core.copies import Use, may_delete
+from rs3gw.s3.tiers.core.copies import CopyUsage, may_delete
 from rs3gw.storage.core.attribute_merging import TIER, Attribute, Mark, supersedes
 from rs3gw.storage.core.siblings import Stamp
 
@@ -24,7 +24,7 @@ def test_every_range_decodes_to_original_bytes(size):
     assert len(stored) == blocks.stored_size(size)
     edges = {0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, size - 1, size}
     for start, end in [(a, b) for a in edges for b in edges if a < b <= size]:
-        first, last = blocks.span(size, start, end - start)
+        first, last = blocks.stored_range(size, start, end - start)
         found = blocks.decode([stored[first : last + 1]], name, start, end - start)
         assert b"".join(found) == data[start:end]
 
@@ -33,17 +33,17 @@ def test_changed_swapped_and_missing_blocks_are_detected():
     data, name, stored = encoded(2 * BLOCK_BYTES)
     first, second = stored[:FRAME_BYTES], stored[FRAME_BYTES:]
     for wrong in (b"xx" + stored[2:], second + first, first, b"", encoded(3 * BLOCK_BYTES)[2]):
-        with pytest.raises(blocks.Damaged):
+        with pytest.raises(blocks.DamagedCopy):
             list(blocks.decode([wrong], name, 0, len(data)))
-    with pytest.raises(blocks.Damaged):
+    with pytest.raises(blocks.DamagedCopy):
         list(blocks.encode([data[1:]], name))
 
 
 def test_remote_copy_is_deletable_only_if_unused_or_back_on_disk():
-    assert may_delete([Use.UNUSED, Use.UNUSED])
-    assert may_delete([Use.ON_MY_DISK, Use.ON_OTHER_DISKS])
-    assert not may_delete([Use.UNUSED, Use.ON_OTHER_DISKS])
-    assert not may_delete([Use.ON_MY_DISK, Use.NEEDED])
+    assert may_delete([CopyUsage.UNUSED, CopyUsage.UNUSED])
+    assert may_delete([CopyUsage.ON_MY_DISK, CopyUsage.ON_OTHER_DISKS])
+    assert not may_delete([CopyUsage.UNUSED, CopyUsage.ON_OTHER_DISKS])
+    assert not may_delete([CopyUsage.ON_MY_DISK, CopyUsage.NEEDED])
     assert not may_delete(["an answer of a later release"])
 
 

@@ -40,7 +40,7 @@ def fill(monkeypatch):
     def run(uploads, limit, key_marker="", id_marker=""):
         monkeypatch.setattr(log.multipart_uploads, "gather_uploads", uploads.gather)
         page = key_order.Page(keys_max=limit)
-        multipart._fill(None, page, "", "/", key_marker, id_marker)
+        multipart._fill_page(None, page, "", "/", key_marker, id_marker)
         return page
 
     return run

@@ -73,4 +73,4 @@ def check_user_policy(text: str, *, stored: str = "") -> None:
         text.encode()
     except UnicodeEncodeError:
         raise S3Error("MalformedPolicy", "The policy must be valid Unicode text.") from None
-    review.check(text, stored=stored)
+    review.validate_policy(text, stored=stored)

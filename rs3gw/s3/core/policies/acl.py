@@ -82,7 +82,7 @@ def is_public_acl(acl: Acl) -> bool:
     return any(grant.grantee in PUBLIC_GROUPS for grant in acl.grants)
 
 
-def without_public(acl: Acl) -> Acl:
+def without_public_grants(acl: Acl) -> Acl:
     """Return a list without its public grants, as IgnorePublicAcls demands."""
     return replace(acl, grants=tuple(g for g in acl.grants if g.grantee not in PUBLIC_GROUPS))
 

@@ -24,7 +24,7 @@ _KINDS = {"id": "ID", "uri": "URI", "emailaddress": "EmailAddress"}
 
 
 @dataclass(frozen=True, slots=True)
-class Directory:
+class AccountDirectory:
     """Looks up accounts: whether an id exists, and the id of an e-mail address."""
 
     known: Callable[[str], bool]
@@ -32,7 +32,7 @@ class Directory:
 
 
 def acl_from_headers(
-    headers: Mapping[str, str], *, owner: str, bucket_owner: str, directory: Directory
+    headers: Mapping[str, str], *, owner: str, bucket_owner: str, directory: AccountDirectory
 ) -> Acl | None:
     """Return the list of `x-amz-acl` or the `x-amz-grant-` headers; None without them."""
     canned = headers.get("x-amz-acl")
@@ -52,7 +52,7 @@ def acl_from_headers(
     return _checked_acl(owner, grants, directory)
 
 
-def _checked_acl(owner: str, grants: tuple[Grant, ...], directory: Directory) -> Acl:
+def _checked_acl(owner: str, grants: tuple[Grant, ...], directory: AccountDirectory) -> Acl:
     """Refuse too many grants, and grants to unknown accounts."""
     if len(grants) > GRANTS_MAX:
         raise _malformed(f"A list has at most {GRANTS_MAX} grants.")
@@ -61,7 +61,7 @@ def _checked_acl(owner: str, grants: tuple[Grant, ...], directory: Directory) ->
     return Acl(owner, grants)
 
 
-def _header_grantees(value: str, directory: Directory) -> Iterator[str]:
+def _header_grantees(value: str, directory: AccountDirectory) -> Iterator[str]:
     """Yield the grantees of one header: `id="...", uri="...", emailAddress="..."`."""
     if len(value) > HEADER_CHARS_MAX:
         raise S3Error("InvalidArgument", "A grant header is too long.")
@@ -70,13 +70,13 @@ def _header_grantees(value: str, directory: Directory) -> Iterator[str]:
         match = _GRANTEE.match(value, position)
         if match is None:
             raise S3Error("InvalidArgument", "Argument format not recognized")
-        yield _grantee(_KINDS[match[1].lower()], match[2] or match[3] or "", directory)
+        yield _resolve_grantee(_KINDS[match[1].lower()], match[2] or match[3] or "", directory)
         position = match.end()
     if not value.strip():
         raise S3Error("InvalidArgument", "Argument format not recognized")
 
 
-def _grantee(kind: str, value: str, directory: Directory) -> str:
+def _resolve_grantee(kind: str, value: str, directory: AccountDirectory) -> str:
     """Return a canonical id, not yet checked, or the URI of a group."""
     if kind == "URI":
         if value not in GROUPS:
@@ -94,7 +94,7 @@ def _grantee(kind: str, value: str, directory: Directory) -> str:
     return value
 
 
-def parse_acl(body: bytes, directory: Directory) -> Acl:
+def parse_acl(body: bytes, directory: AccountDirectory) -> Acl:
     try:
         root = xml.parse(body)
     except S3Error as error:
@@ -105,27 +105,27 @@ def parse_acl(body: bytes, directory: Directory) -> Acl:
     items = grants.findall("Grant")
     if len(items) != len(grants) or len(items) > GRANTS_MAX:
         raise _malformed(f"An AccessControlList has up to {GRANTS_MAX} Grants.")
-    owner_id = _only_text(owner, "ID")
-    return _checked_acl(owner_id, tuple(_grant(item, directory) for item in items), directory)
+    owner_id = _single_child_text(owner, "ID")
+    return _checked_acl(owner_id, tuple(_parse_grant(item, directory) for item in items), directory)
 
 
 def _malformed(message: str) -> S3Error:
     return S3Error("MalformedACLError", message)
 
 
-def _only_text(element: Element, name: str) -> str:
+def _single_child_text(element: Element, name: str) -> str:
     children = element.findall(name)
     if len(children) != 1 or not (children[0].text or "").strip():
         raise _malformed(f"A {element.tag} must have one {name}.")
     return (children[0].text or "").strip()
 
 
-def _grant(item: Element, directory: Directory) -> Grant:
+def _parse_grant(item: Element, directory: AccountDirectory) -> Grant:
     grantee = item.find("Grantee")
-    permission = _only_text(item, "Permission")
+    permission = _single_child_text(item, "Permission")
     if grantee is None or permission not in PERMISSIONS:
         raise _malformed("A Grant must have a Grantee and a known Permission.")
     kind = _TYPES.get(grantee.get(f"{{{XSI}}}type", "").rpartition(":")[2])
     if kind is None:
         raise _malformed("A Grantee must be a CanonicalUser, a Group or an AmazonCustomerByEmail.")
-    return Grant(_grantee(kind, _only_text(grantee, kind), directory), permission)
+    return Grant(_resolve_grantee(kind, _single_child_text(grantee, kind), directory), permission)

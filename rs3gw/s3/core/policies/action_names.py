@@ -129,13 +129,13 @@ _LISTED = (
         is_served=False,
     ),
 )  # fmt: skip
-_OF_SETTINGS = [
+_SETTING_ACTIONS = [
     Action(api.actions().get(operation, f"s3:{operation}"), "bucket", is_served=True)
     for api in S3_APIS
     for operation in api.operations().values()
 ]
 # The action of a new bucket setting replaces its entry as not served.
-_BY_NAME = {action.name.lower(): action for action in (*_LISTED, *_OF_SETTINGS)}
+_BY_NAME = {action.name.lower(): action for action in (*_LISTED, *_SETTING_ACTIONS)}
 KNOWN: tuple[Action, ...] = tuple(_BY_NAME.values())
 
 
@@ -145,7 +145,7 @@ def find(name: str) -> Action | None:
 
 
 @lru_cache(maxsize=2048)
-def matching(pattern: str) -> tuple[Action, ...]:
+def matching_actions(pattern: str) -> tuple[Action, ...]:
     """Return the actions that a name or a pattern with wildcards matches."""
     compiled = compile_pattern(pattern.lower(), variables=False)
     if compiled.is_fixed:

@@ -43,16 +43,16 @@ UPLOAD_HEADERS = frozenset(
 )
 
 
-def _s3(names: str) -> frozenset[str]:
+def _s3_actions(names: str) -> frozenset[str]:
     return frozenset(f"s3:{name}" for name in names.split())
 
 
 _ON_OBJECTS = frozenset(action.name for action in KNOWN if action.scope == "object")
-_ON_UPLOADS = _s3("AbortMultipartUpload ListMultipartUploadParts PutObject")
-_DELETES = _s3("DeleteObject DeleteObjectVersion")
-_LISTINGS = _s3("ListBucket ListBucketMultipartUploads ListBucketVersions")
+_ON_UPLOADS = _s3_actions("AbortMultipartUpload ListMultipartUploadParts PutObject")
+_DELETES = _s3_actions("DeleteObject DeleteObjectVersion")
+_LISTINGS = _s3_actions("ListBucket ListBucketMultipartUploads ListBucketVersions")
 # A write may need several of these, and each sees all that the write says.
-_WRITES = _s3(
+_WRITES = _s3_actions(
     "BypassGovernanceRetention PutObject PutObjectAcl PutObjectLegalHold PutObjectRetention "
     "PutObjectTagging PutObjectVersionAcl PutObjectVersionTagging ReplicateObject "
     "UpdateObjectEncryption"
@@ -88,19 +88,19 @@ class ConditionKey:
         return self.read is None
 
 
-def _text(headers: Mapping[str, str], name: str) -> str | None:
+def _header_value(headers: Mapping[str, str], name: str) -> str | None:
     value = headers.get(name)
     if value is None or value.isascii():
         return value
     return value.encode("latin-1", "replace").decode("utf-8", "surrogateescape")
 
 
-def _tag(tags: Iterable[tuple[str, str]], name: str) -> Values:
+def _tag_values(tags: Iterable[tuple[str, str]], name: str) -> Values:
     """Names of keys ignore case and those of tags do not, so several tags may match."""
     return tuple(value for key, value in tags if key.lower() == name)
 
 
-def _of_principal(name: str, value_type: ValueType, description: str) -> ConditionKey:
+def _principal_key(name: str, value_type: ValueType, description: str) -> ConditionKey:
     def read(facts: RequestFacts, _: str) -> Values | None:
         return identity_context(facts.rights.principal).get(name.lower())
 
@@ -113,7 +113,7 @@ def _false_if_signed(facts: RequestFacts, _: str) -> str | None:
 
 def _token_issue_time(facts: RequestFacts, _: str) -> str | None:
     issued_at = facts.rights.issued_at
-    return None if issued_at is None else object_lock.date_text(issued_at)
+    return None if issued_at is None else object_lock.format_date(issued_at)
 
 
 def _auth_type(facts: RequestFacts, _: str) -> str | None:
@@ -134,7 +134,7 @@ def _signature_age(facts: RequestFacts, _: str) -> str | None:
     if facts.claim is None:
         return None
     try:
-        age_seconds = facts.now.timestamp() - signature_v4.seconds_of(facts.claim.amz_date)
+        age_seconds = facts.now.timestamp() - signature_v4.parse_amz_date(facts.claim.amz_date)
     except ValueError:
         return None
     return str(max(0, int(age_seconds * 1000)))
@@ -153,8 +153,8 @@ def _creates_object(facts: RequestFacts, _: str) -> str | None:
 
 def _write_condition(facts: RequestFacts, header: str) -> str | None:
     if header not in facts.headers and facts.operation in CONTINUING_OPERATIONS:
-        return _text(facts.upload_headers(), header)
-    return _text(facts.headers, header)
+        return _header_value(facts.upload_headers(), header)
+    return _header_value(facts.headers, header)
 
 
 def _if_match(facts: RequestFacts, _: str) -> str | None:
@@ -163,7 +163,7 @@ def _if_match(facts: RequestFacts, _: str) -> str | None:
 
 def _header_key(header: str, *operations: str, in_capitals: bool = False) -> ConditionKey:
     def read(facts: RequestFacts, _: str) -> str | None:
-        value = _text(facts.headers, header) if facts.operation in operations else None
+        value = _header_value(facts.headers, header) if facts.operation in operations else None
         return value.upper() if value and in_capitals else value
 
     return ConditionKey(f"s3:{header}", "String", f"that header of {' or '.join(operations)}", read)
@@ -171,7 +171,7 @@ def _header_key(header: str, *operations: str, in_capitals: bool = False) -> Con
 
 def _copy_source(facts: RequestFacts, _: str) -> Values | None:
     """Return the header as sent and in plain form, so that no other spelling evades a Deny."""
-    sent = _text(facts.headers, "x-amz-copy-source")
+    sent = _header_value(facts.headers, "x-amz-copy-source")
     if sent is None or facts.operation not in ("CopyObject", "UploadPartCopy"):
         return None
     plain = (unquote(text).lstrip("/") for text in (sent, sent.replace("+", " ")))
@@ -185,14 +185,14 @@ def _sts_key(name: str, value_type: ValueType = "String") -> ConditionKey:
     return ConditionKey(f"sts:{name}", value_type, "that parameter of a request to STS", read)
 
 
-def _only_for(actions: Iterable[str], *keys: ConditionKey) -> Iterable[ConditionKey]:
+def _limit_to_actions(actions: Iterable[str], *keys: ConditionKey) -> Iterable[ConditionKey]:
     return (replace(key, actions=frozenset(actions)) for key in keys)
 
 
-def _object_key(header: str) -> ConditionKey:
+def _object_header_key(header: str) -> ConditionKey:
     def read(facts: RequestFacts, _: str) -> str | None:
         is_continued = facts.operation in CONTINUING_OPERATIONS
-        value = _text(facts.upload_headers() if is_continued else facts.headers, header)
+        value = _header_value(facts.upload_headers() if is_continued else facts.headers, header)
         return value and value.strip()
 
     return ConditionKey(f"s3:{header}", "String", "that header", read, is_of_content=True)
@@ -210,7 +210,7 @@ def _retain_until(facts: RequestFacts) -> datetime | None:
 
 def _retain_until_date(facts: RequestFacts, _: str) -> str | None:
     until = _retain_until(facts)
-    return None if until is None else object_lock.date_text(until)
+    return None if until is None else object_lock.format_date(until)
 
 
 def _retention_days(facts: RequestFacts, _: str) -> str | None:
@@ -228,7 +228,7 @@ def _request_tags(facts: RequestFacts) -> list[tuple[str, str]]:
     return parse_qsl(headers.get(_TAGGING, ""), keep_blank_values=True)
 
 
-def _never_set(reason: str, **names: str) -> Iterable[ConditionKey]:
+def _never_set_keys(reason: str, **names: str) -> Iterable[ConditionKey]:
     """Return keys without a value; `names` lists them by their type."""
     types: tuple[ValueType, ...] = ("String", "Strings", "Numeric", "Bool", "IpAddress", "Arn")
     for value_type in types:
@@ -238,11 +238,11 @@ def _never_set(reason: str, **names: str) -> Iterable[ConditionKey]:
 
 KEYS: tuple[ConditionKey, ...] = (
     # The caller.
-    _of_principal("aws:PrincipalAccount", "String", "the caller's account"),
-    _of_principal("aws:PrincipalArn", "Arn", "`arn:aws:iam::ACCOUNT:user/NAME` or `...:root`"),
-    _of_principal("aws:PrincipalType", "String", "`Account`, `User` or `Anonymous`"),
-    _of_principal("aws:userid", "String", "the id of the user or account, or `anonymous`"),
-    _of_principal("aws:username", "String", "the user's name; absent for an account"),
+    _principal_key("aws:PrincipalAccount", "String", "the caller's account"),
+    _principal_key("aws:PrincipalArn", "Arn", "`arn:aws:iam::ACCOUNT:user/NAME` or `...:root`"),
+    _principal_key("aws:PrincipalType", "String", "`Account`, `User` or `Anonymous`"),
+    _principal_key("aws:userid", "String", "the id of the user or account, or `anonymous`"),
+    _principal_key("aws:username", "String", "the user's name; absent for an account"),
     ConditionKey("aws:PrincipalIsAWSService", "Bool", "`false` if signed", _false_if_signed),
     ConditionKey("aws:ViaAWSService", "Bool", "`false` if signed", _false_if_signed),
     ConditionKey(
@@ -285,11 +285,11 @@ KEYS: tuple[ConditionKey, ...] = (
     ),
     ConditionKey(
         "aws:Referer", "String", "the `Referer` header",
-        lambda facts, _: _text(facts.http_headers, "referer"),
+        lambda facts, _: _header_value(facts.http_headers, "referer"),
     ),
     ConditionKey(
         "aws:UserAgent", "String", "the `User-Agent` header",
-        lambda facts, _: _text(facts.http_headers, "user-agent"),
+        lambda facts, _: _header_value(facts.http_headers, "user-agent"),
     ),
     ConditionKey(
         "s3:authType", "String", "`REST-HEADER`, `REST-QUERY-STRING` or `POST`", _auth_type
@@ -316,19 +316,19 @@ KEYS: tuple[ConditionKey, ...] = (
     *(
         ConditionKey(
             name, "String", "a tag of the bucket",
-            lambda facts, tag: _tag(facts.bucket_tags().items(), tag),
+            lambda facts, tag: _tag_values(facts.bucket_tags().items(), tag),
         )
         for name in ("aws:ResourceTag/", "s3:BucketTag/")
     ),
-    *_only_for(
+    *_limit_to_actions(
         _ON_OBJECTS - _ON_UPLOADS - _DELETES,
         ConditionKey(
             "s3:ExistingObjectTag/", "String",
             "a tag of the stored object; absent when it is overwritten or deleted",
-            lambda facts, tag: _tag(facts.object_tags.items(), tag),
+            lambda facts, tag: _tag_values(facts.object_tags.items(), tag),
         ),
     ),
-    *_only_for(
+    *_limit_to_actions(
         _ON_OBJECTS - _ON_UPLOADS - VERSION_ACTIONS.keys(),
         ConditionKey(
             "s3:versionid", "String", "the version that the request names",
@@ -336,7 +336,7 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
     ),
     # Listings.
-    *_only_for(
+    *_limit_to_actions(
         _LISTINGS,
         ConditionKey(
             "s3:prefix", "String", "that parameter of a listing",
@@ -352,15 +352,17 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
     ),
     # Writes.
-    *_only_for(
+    *_limit_to_actions(
         _WRITES | _DELETES,
         ConditionKey(
             "s3:if-match", "String", "the `If-Match` header, or a key's `ETag` in DeleteObjects",
             _if_match, is_of_content=True,
         ),
     ),
-    *_only_for(_WRITES | _s3("CreateBucket PutBucketAcl"), *map(_object_key, _ACL_HEADERS)),
-    *_only_for(
+    *_limit_to_actions(
+        _WRITES | _s3_actions("CreateBucket PutBucketAcl"), *map(_object_header_key, _ACL_HEADERS)
+    ),
+    *_limit_to_actions(
         _WRITES,
         ConditionKey(
             "s3:ObjectCreationOperation", "Bool",
@@ -373,7 +375,7 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
         ConditionKey(
             "s3:RequestObjectTag/", "String", "a tag of a new object or of PutObjectTagging",
-            lambda facts, tag: _tag(_request_tags(facts), tag), is_of_content=True,
+            lambda facts, tag: _tag_values(_request_tags(facts), tag), is_of_content=True,
         ),
         ConditionKey(
             "s3:RequestObjectTagKeys", "Strings", "the keys of those tags",
@@ -404,7 +406,7 @@ KEYS: tuple[ConditionKey, ...] = (
             lambda facts, _: _lock_value(facts, _EVENT_HOLD, facts.document().event_hold),
             is_of_content=True,
         ),
-        *map(_object_key, _OBJECT_HEADERS),
+        *map(_object_header_key, _OBJECT_HEADERS),
         ConditionKey(
             "s3:x-amz-copy-source", "String",
             "that header of a copy, both as sent and as `BUCKET/KEY` without encoding",
@@ -414,8 +416,8 @@ KEYS: tuple[ConditionKey, ...] = (
         _header_key("x-amz-object-annotation-directive", "CopyObject"),
     ),
     # New buckets.
-    *_only_for(
-        _s3("CreateBucket TagResource UntagResource"),
+    *_limit_to_actions(
+        _s3_actions("CreateBucket TagResource UntagResource"),
         _header_key("x-amz-bucket-namespace", "CreateBucket"),
         _header_key("x-amz-object-ownership", "CreateBucket"),
         ConditionKey(
@@ -424,7 +426,8 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
         ConditionKey(
             "aws:RequestTag/", "String", "a tag in the document of CreateBucket",
-            lambda facts, tag: _tag(facts.document().bucket_tags.items(), tag), is_of_content=True,
+            lambda facts, tag: _tag_values(facts.document().bucket_tags.items(), tag),
+            is_of_content=True,
         ),
         ConditionKey(
             "aws:TagKeys", "Strings", "the keys of those tags",
@@ -432,12 +435,12 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
     ),
     # Temporary credentials.
-    *_only_for(
+    *_limit_to_actions(
         [action.name for action in KNOWN if action.name.startswith("sts:")],
         *map(_sts_key, ("ExternalId", "RoleSessionName", "SourceIdentity")),
         _sts_key("DurationSeconds", "Numeric"),
     ),
-    *_never_set(
+    *_never_set_keys(
         "VPCs and EC2 instances",
         String="aws:Ec2InstanceSourceVpc aws:SourceVpc aws:SourceVpce aws:VpceAccount "
         "aws:VpceOrgID",
@@ -446,13 +449,13 @@ KEYS: tuple[ConditionKey, ...] = (
         Numeric="ec2:RoleDelivery",
         Arn="aws:SourceVpcArn ec2:SourceInstanceArn",
     ),
-    *_never_set(
+    *_never_set_keys(
         "organizations",
         String="aws:PrincipalOrgID aws:ResourceOrgID aws:SourceOrgID",
         Strings="aws:PrincipalOrgPaths aws:ResourceOrgPaths aws:SourceOrgPaths",
         Bool="aws:AssumedRoot",
     ),
-    *_never_set(
+    *_never_set_keys(
         "requests by other services of Amazon",
         String="aws:CalledViaAWSMCP aws:CalledViaFirst aws:CalledViaLast aws:PrincipalServiceName "
         "aws:SourceAccount aws:SourceOwner glue:CredentialIssuingService glue:RoleAssumedBy "
@@ -463,30 +466,30 @@ KEYS: tuple[ConditionKey, ...] = (
         "s3:resourceArnBeingAuthorized ssm:SourceInstanceArn codebuild:BuildArn "
         "codebuild:ProjectArn",
     ),
-    *_never_set(
+    *_never_set_keys(
         "tags of users, source identities and second factors",
         String="aws:PrincipalTag/ aws:SourceIdentity",
         Numeric="aws:MultiFactorAuthAge",
     ),
-    *_never_set(
+    *_never_set_keys(
         "access points and Access Grants",
         String="s3:AccessGrantScope s3:AccessGrantsLocationScope s3:AccessPointNetworkOrigin "
         "s3:AccessPointTag/ s3:DataAccessPointAccount",
         Arn="s3:AccessGrantsInstanceArn s3:DataAccessPointArn",
     ),
-    *_never_set(
+    *_never_set_keys(
         "batch jobs and inventories",
         String="s3:ExistingJobOperation s3:JobSuspendedCause s3:RequestJobOperation",
         Strings="s3:InventoryAccessibleOptionalFields",
         Numeric="s3:ExistingJobPriority s3:RequestJobPriority",
     ),
-    *_never_set(
+    *_never_set_keys(
         "annotations, event holds and PauseReplication",
         String="s3:annotation-prefix s3:destinationRegion s3:x-amz-object-if-match",
         Numeric="s3:max-annotation-results s3:object-lock-event-hold-duration-days",
         Bool="s3:isReplicationPauseRequest",
     ),
-    *_never_set(
+    *_never_set_keys(
         "session tags, trusted contexts and other tokens of STS",
         String="sts:AWSServiceName sts:RequestContext/ sts:SigningAlgorithm",
         Strings="sts:IdentityTokenAudience sts:RequestContextProviders sts:TransitiveTagKeys",
@@ -497,7 +500,7 @@ KEYS: tuple[ConditionKey, ...] = (
 _BY_NAME = {key.name.lower(): key for key in KEYS}
 
 
-def _split(name: str) -> tuple[ConditionKey | None, str]:
+def _split_key_name(name: str) -> tuple[ConditionKey | None, str]:
     """Return the key of a lower-case name, and the tag or claim in that name."""
     family, separator, member = name.partition(":" if name.startswith("jwt:") else "/")
     return _BY_NAME.get(family + separator), member
@@ -505,11 +508,11 @@ def _split(name: str) -> tuple[ConditionKey | None, str]:
 
 def find(name: str) -> ConditionKey | None:
     """Return the key that a policy names, in any case; None if there is no such key."""
-    key, member = _split(name.lower())
+    key, member = _split_key_name(name.lower())
     return None if key is None or (key.is_family and not member) else key
 
 
-def is_of_content(name: str) -> bool:
+def depends_on_content(name: str) -> bool:
     key = find(name)
     return key is not None and key.is_of_content
 
@@ -521,7 +524,7 @@ class RequestContext:
     facts: RequestFacts
 
     def get(self, name: str, default: Values, /) -> Values:
-        key, member = _split(name)
+        key, member = _split_key_name(name)
         if key is None or key.read is None:
             return default
         facts = self.facts

@@ -12,8 +12,15 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Literal
 
-from rs3gw.s3.core.policies.acl import Acl, allows, without_public
-from rs3gw.s3.core.policies.model import Ask, Context, Decision, Policy, Principal, is_public
+from rs3gw.s3.core.policies.acl import Acl, allows, without_public_grants
+from rs3gw.s3.core.policies.model import (
+    Context,
+    Decision,
+    Policy,
+    PolicyQuery,
+    Principal,
+    is_public,
+)
 from rs3gw.s3.core.policies.ownership import Ownership, PublicAccessBlock
 
 Reason = Literal[
@@ -21,7 +28,7 @@ Reason = Literal[
     "explicit_deny", "key_policy", "public_access_block", "no_allow", "other_account",
     "object_ownership", "empty_acl",
 ]  # fmt: skip
-ALLOWING: frozenset[Reason] = frozenset(
+ALLOW_REASONS: frozenset[Reason] = frozenset(
     {"owner", "user_policy", "bucket_policy", "bucket_acl", "object_acl", "implied"}
 )
 # The account that owns a bucket may always do these, so it cannot lock itself out.
@@ -80,7 +87,7 @@ class Rights:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class AccessQuery:
     """An action of a principal, with all inputs of the authorization decision.
 
     Attributes:
@@ -110,7 +117,7 @@ class Question:
     limits: tuple[tuple[Policy, ...], ...] = ()
 
     @property
-    def is_inside(self) -> bool:
+    def is_same_account(self) -> bool:
         """Whether the caller belongs to the account of the bucket."""
         owner, account = self.bucket_owner, self.principal.account
         return bool(account) and (
@@ -118,32 +125,34 @@ class Question:
         )
 
     @property
-    def is_of_bucket_owner(self) -> bool:
+    def is_granted_by_bucket_owner(self) -> bool:
         """Whether the bucket owner grants the action, rather than the owner of the object."""
         if self.ownership == "BucketOwnerEnforced" or self.action in _BUCKET_OWNER_ACTIONS:
             return True
         return self.object_owner in ("", self.bucket_owner)
 
-    def policy_query(self, *, by_name: bool = False) -> Ask:
+    def policy_query(self, *, by_name: bool = False) -> PolicyQuery:
         """Return the part of this query that a single policy evaluates."""
-        return Ask(
+        return PolicyQuery(
             self.principal, self.action, self.resource, self.context, by_name, self.bucket_owner
         )
 
 
-def decide(question: Question) -> bool:
-    return reason_for(question) in ALLOWING
+def decide(question: AccessQuery) -> bool:
+    return decision_reason(question) in ALLOW_REASONS
 
 
-def reason_for(question: Question) -> Reason:
-    """Return the reason that decides a query; it is allowed if that is in `ALLOWING`."""
+def decision_reason(question: AccessQuery) -> Reason:
+    """Return the reason that decides a query; it is allowed if that is in `ALLOW_REASONS`."""
     principal, action = question.principal, question.action
-    if question.limits and any(_by_all(limit, question) != "allow" for limit in question.limits):
+    if question.limits and any(
+        _evaluate_policies(limit, question) != "allow" for limit in question.limits
+    ):
         return "key_policy"
-    if question.is_inside and not principal.is_user and action in _POLICY_ACTIONS:
+    if question.is_same_account and not principal.is_user and action in _POLICY_ACTIONS:
         return "owner"
-    by_user = _by_all(question.user_policies, question) if principal.is_user else "none"
-    by_bucket = _by_bucket(question)
+    by_user = _evaluate_policies(question.user_policies, question) if principal.is_user else "none"
+    by_bucket = _evaluate_bucket_policy(question)
     if "deny" in (by_user, by_bucket):
         return "explicit_deny"
     if _is_restricted(question):
@@ -151,37 +160,39 @@ def reason_for(question: Question) -> Reason:
     if question.is_implied:
         return "implied"
     has_own_right = by_user == "allow" or not principal.is_user
-    if not (question.is_inside and question.is_of_bucket_owner):
-        return _of_other_account(question, by_bucket) if has_own_right else "no_allow"
+    if not (question.is_same_account and question.is_granted_by_bucket_owner):
+        return _decide_cross_account(question, by_bucket) if has_own_right else "no_allow"
     is_write = BUCKET_PERMISSIONS.get(action) == "WRITE"
-    if has_own_right and not (is_write and is_closed(question.bucket_acl, question.ownership)):
+    if has_own_right and not (is_write and has_empty_acl(question.bucket_acl, question.ownership)):
         return "user_policy" if principal.is_user else "owner"
     if by_bucket == "allow":
         return "bucket_policy"
     return "empty_acl" if has_own_right else "no_allow"
 
 
-def _of_other_account(question: Question, by_bucket: Decision) -> Reason:
+def _decide_cross_account(question: AccessQuery, by_bucket: Decision) -> Reason:
     """Decide about a bucket of another account, or an object that is not the bucket owner's."""
     account = question.principal.account
     owns_object = bool(account) and account == question.object_owner
-    if owns_object and (not question.is_of_bucket_owner or question.action in _INITIATOR_ACTIONS):
+    if owns_object and (
+        not question.is_granted_by_bucket_owner or question.action in _INITIATOR_ACTIONS
+    ):
         return "owner"
-    if question.is_of_bucket_owner and by_bucket == "allow":
+    if question.is_granted_by_bucket_owner and by_bucket == "allow":
         return "bucket_policy"
     if _is_granted(question.object_acl, OBJECT_PERMISSIONS, question):
         return "object_acl"
-    if not question.is_of_bucket_owner:
+    if not question.is_granted_by_bucket_owner:
         return "object_ownership"
     is_granted = _is_granted(question.bucket_acl, BUCKET_PERMISSIONS, question)
     return "bucket_acl" if is_granted else "other_account"
 
 
-def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
+def could_allow(question: AccessQuery, is_unknown: Callable[[str], bool]) -> bool:
     """Return False if a request is refused whatever values some condition keys have."""
 
     def at_best(policies: tuple[Policy, ...]) -> tuple[Policy, ...]:
-        return tuple(policy.at_best(is_unknown) for policy in policies)
+        return tuple(policy.best_case(is_unknown) for policy in policies)
 
     bucket_policy = question.bucket_policy
     # An Allow that loses a condition may look public, so this is decided with the real policy.
@@ -190,7 +201,7 @@ def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
             question,
             user_policies=at_best(question.user_policies),
             limits=tuple(map(at_best, question.limits)),
-            bucket_policy=bucket_policy and bucket_policy.at_best(is_unknown),
+            bucket_policy=bucket_policy and bucket_policy.best_case(is_unknown),
             public_access_block=replace(
                 question.public_access_block, restrict_public_buckets=False
             ),
@@ -198,7 +209,7 @@ def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
     )
 
 
-def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
+def _evaluate_policies(policies: tuple[Policy, ...], question: AccessQuery) -> Decision:
     policy_query = question.policy_query()
     decisions = {policy.decide(policy_query) for policy in policies}
     if "deny" in decisions:
@@ -206,20 +217,20 @@ def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
     return "allow" if "allow" in decisions else "none"
 
 
-def _by_bucket(question: Question) -> Decision:
+def _evaluate_bucket_policy(question: AccessQuery) -> Decision:
     if question.bucket_policy is None:
         return "none"
-    return question.bucket_policy.decide(question.policy_query(by_name=question.is_inside))
+    return question.bucket_policy.decide(question.policy_query(by_name=question.is_same_account))
 
 
-def _is_restricted(question: Question) -> bool:
+def _is_restricted(question: AccessQuery) -> bool:
     """Return whether RestrictPublicBuckets refuses callers outside the account."""
-    if not question.public_access_block.restrict_public_buckets or question.is_inside:
+    if not question.public_access_block.restrict_public_buckets or question.is_same_account:
         return False
     return question.bucket_policy is not None and is_public(question.bucket_policy)
 
 
-def is_closed(acl: Acl | None, ownership: Ownership) -> bool:
+def has_empty_acl(acl: Acl | None, ownership: Ownership) -> bool:
     """Return whether a bucket has a list without any grant.
 
     Even its owner may not write then, until it puts another list.
@@ -227,10 +238,10 @@ def is_closed(acl: Acl | None, ownership: Ownership) -> bool:
     return acl is not None and not acl.grants and ownership != "BucketOwnerEnforced"
 
 
-def _is_granted(acl: Acl | None, permissions: Mapping[str, str], question: Question) -> bool:
+def _is_granted(acl: Acl | None, permissions: Mapping[str, str], question: AccessQuery) -> bool:
     permission = permissions.get(question.action)
     if acl is None or permission is None or question.ownership == "BucketOwnerEnforced":
         return False
     if question.public_access_block.ignore_public_acls:
-        acl = without_public(acl)
+        acl = without_public_grants(acl)
     return allows(acl, question.principal, permission)

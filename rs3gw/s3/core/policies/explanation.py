@@ -4,9 +4,15 @@ import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from rs3gw.s3.core.policies.decision import ALLOWING, Question, Reason, decide, reason_for
-from rs3gw.s3.core.policies.model import Ask, Policy, Statement
-from rs3gw.s3.core.policies.review import printable
+from rs3gw.s3.core.policies.decision import (
+    ALLOW_REASONS,
+    AccessQuery,
+    Reason,
+    decide,
+    decision_reason,
+)
+from rs3gw.s3.core.policies.model import Policy, PolicyQuery, Statement
+from rs3gw.s3.core.policies.review import replace_surrogates
 
 NEAR_MISSES_MAX = 10
 _SUMMARIES: dict[Reason, str] = {
@@ -60,10 +66,10 @@ class Explanation:
     near_misses: tuple[CitedStatement, ...] = ()
 
 
-def explain(question: Question) -> Explanation:
-    reason = reason_for(question)
-    is_allowed = reason in ALLOWING
-    cited = list(_cited(question, reason))
+def explain(question: AccessQuery) -> Explanation:
+    reason = decision_reason(question)
+    is_allowed = reason in ALLOW_REASONS
+    cited = list(_cited_statements(question, reason))
     effect = "Allow" if is_allowed else "Deny"
     deciding = tuple(one for one in cited if one.effect == effect and not one.mismatches)
     near = [one for one in cited if one.effect == "Allow" and one.mismatches]
@@ -80,7 +86,7 @@ def explain(question: Question) -> Explanation:
     )
 
 
-def _summary(question: Question, reason: Reason) -> tuple[str, str]:
+def _summary(question: AccessQuery, reason: Reason) -> tuple[str, str]:
     """Name the setting that keeps an access control list from allowing a request, if one does."""
     if reason not in ("no_allow", "other_account", "object_ownership"):
         return reason, _SUMMARIES[reason]
@@ -95,7 +101,7 @@ def _summary(question: Question, reason: Reason) -> tuple[str, str]:
             "An access control list would allow it, but the bucket's object ownership is "
             "BucketOwnerEnforced, which turns them off."
         )
-    if reason == "no_allow" and question.bucket_owner and not question.is_inside:
+    if reason == "no_allow" and question.bucket_owner and not question.is_same_account:
         return reason, (
             "No policy of the user allows it. In a bucket of another account, both the user's "
             "policies and the bucket must allow a request."
@@ -105,22 +111,22 @@ def _summary(question: Question, reason: Reason) -> tuple[str, str]:
     return reason, _SUMMARIES[reason]
 
 
-def _cited(question: Question, reason: Reason) -> Iterator[CitedStatement]:
+def _cited_statements(question: AccessQuery, reason: Reason) -> Iterator[CitedStatement]:
     """Yield the statements that match or nearly match, from the policies that the reason names."""
     if reason == "key_policy":
         for limit in question.limits:
-            yield from _of_policies(limit, question.policy_query())
+            yield from _cite_policies(limit, question.policy_query())
         return
     if reason in ("owner", "implied", "empty_acl", "public_access_block"):
         return
     if question.principal.is_user:
-        yield from _of_policies(question.user_policies, question.policy_query())
+        yield from _cite_policies(question.user_policies, question.policy_query())
     if question.bucket_policy is not None and reason != "object_ownership":
         policy = replace(question.bucket_policy, title="the bucket policy")
-        yield from _of_policies([policy], question.policy_query(by_name=question.is_inside))
+        yield from _cite_policies([policy], question.policy_query(by_name=question.is_same_account))
 
 
-def _of_policies(policies: Iterable[Policy], query: Ask) -> Iterator[CitedStatement]:
+def _cite_policies(policies: Iterable[Policy], query: PolicyQuery) -> Iterator[CitedStatement]:
     for policy in sorted(policies, key=lambda one: one.title):
         for number, statement in enumerate(policy.statements, 1):
             mismatches = () if statement.applies(query) else tuple(_mismatches(statement, query))
@@ -129,14 +135,14 @@ def _of_policies(policies: Iterable[Policy], query: Ask) -> Iterator[CitedStatem
             yield CitedStatement(
                 policy=policy.title,
                 number=number,
-                sid=printable(statement.source.get("Sid", "")),
+                sid=replace_surrogates(statement.source.get("Sid", "")),
                 effect="Allow" if statement.allows else "Deny",
-                mismatches=tuple(map(printable, mismatches)),
-                text=printable(json.dumps(statement.source, ensure_ascii=False)),
+                mismatches=tuple(map(replace_surrogates, mismatches)),
+                text=replace_surrogates(json.dumps(statement.source, ensure_ascii=False)),
             )
 
 
-def _mismatches(statement: Statement, query: Ask) -> Iterator[str]:
+def _mismatches(statement: Statement, query: PolicyQuery) -> Iterator[str]:
     if not statement.matches_action(query.action):
         yield f"Its actions do not include {query.action}."
     if not statement.matches_principal(query):
@@ -146,7 +152,7 @@ def _mismatches(statement: Statement, query: Ask) -> Iterator[str]:
             yield f"Its principals do not include {query.principal.arn or 'anonymous requests'}."
     if not statement.matches_resource(query):
         yield f"Its resources do not include {query.resource}."
-    for operator, key, condition in statement.written_conditions():
+    for operator, key, condition in statement.conditions_with_spelling():
         values = query.values(condition.key)
         if not condition.holds(values, query.lookup):
             found = ", ".join(f'"{value}"' for value in values) or "absent"

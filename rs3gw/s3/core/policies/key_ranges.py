@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.policies.model import Ask, Context, Policy, Statement
+from rs3gw.s3.core.policies.model import Context, Policy, PolicyQuery, Statement
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +25,7 @@ class KeyRange:
 
 def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is allowed for every key, and none is denied for any."""
-    queries = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    queries = [PolicyQuery(rights.principal, action, keys.arn_start, context) for action in actions]
     required = [rights.policies, *rights.limits] if rights.principal.is_user else rights.limits
     is_allowed = all(
         any(
@@ -38,13 +38,13 @@ def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: 
 
 def denies_any(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is denied explicitly for some key."""
-    queries = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    queries = [PolicyQuery(rights.principal, action, keys.arn_start, context) for action in actions]
     own = rights.policies if rights.principal.is_user else ()
     statements = _statements(chain(own, *rights.limits))
-    return any(not one.allows and _touches(one, query) for one in statements for query in queries)
+    return any(not one.allows and _overlaps(one, query) for one in statements for query in queries)
 
 
-def with_denials_of(rights: Rights, bucket_policy: Policy | None) -> Rights:
+def with_bucket_denials(rights: Rights, bucket_policy: Policy | None) -> Rights:
     """Return a user's rights with what a bucket policy denies it in every request."""
     if bucket_policy is None:
         return rights
@@ -58,34 +58,38 @@ def _statements(policies: Iterable[Policy]) -> Iterable[Statement]:
     return chain.from_iterable(policy.statements for policy in policies)
 
 
-def _covers(statement: Statement, query: Ask) -> bool:
+def _covers(statement: Statement, query: PolicyQuery) -> bool:
     """Return whether a statement applies to every resource that starts with the queried one."""
     is_named = (
-        not _names_some(statement, query)
+        not _matches_some_key(statement, query)
         if statement.not_resources
-        else _names_all(statement, query)
+        else _matches_all_keys(statement, query)
     )
-    return is_named and _applies_otherwise(statement, query)
+    return is_named and _applies_ignoring_resource(statement, query)
 
 
-def _touches(statement: Statement, query: Ask) -> bool:
+def _overlaps(statement: Statement, query: PolicyQuery) -> bool:
     """Return whether a statement applies to some resource that starts with the queried one."""
     is_named = (
-        not _names_all(statement, query)
+        not _matches_all_keys(statement, query)
         if statement.not_resources
-        else _names_some(statement, query)
+        else _matches_some_key(statement, query)
     )
-    return is_named and _applies_otherwise(statement, query)
+    return is_named and _applies_ignoring_resource(statement, query)
 
 
-def _names_all(statement: Statement, query: Ask) -> bool:
-    return any(one.matches_all_from(query.resource, query.lookup) for one in statement.resources)
+def _matches_all_keys(statement: Statement, query: PolicyQuery) -> bool:
+    return any(
+        one.matches_all_with_prefix(query.resource, query.lookup) for one in statement.resources
+    )
 
 
-def _names_some(statement: Statement, query: Ask) -> bool:
-    return any(one.matches_some_from(query.resource, query.lookup) for one in statement.resources)
+def _matches_some_key(statement: Statement, query: PolicyQuery) -> bool:
+    return any(
+        one.matches_some_with_prefix(query.resource, query.lookup) for one in statement.resources
+    )
 
 
-def _applies_otherwise(statement: Statement, query: Ask) -> bool:
+def _applies_ignoring_resource(statement: Statement, query: PolicyQuery) -> bool:
     """Return whether a statement applies, whatever the resource is."""
     return replace(statement, resources=(), not_resources=True).applies(query)

@@ -89,7 +89,7 @@ class Context(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
+class PolicyQuery:
     """The input for evaluating one policy.
 
     Attributes:
@@ -133,7 +133,7 @@ class PrincipalRef:
     account: str = ""
     name: str = ""
 
-    def matches(self, query: Ask, *, accounts_cover_users: bool) -> bool:
+    def matches(self, query: PolicyQuery, *, accounts_cover_users: bool) -> bool:
         principal = query.principal
         if self.kind == "anyone":
             return True
@@ -146,7 +146,7 @@ class PrincipalRef:
             return covered and self.account == principal.account
         return self._is_user(query)
 
-    def _is_user(self, query: Ask) -> bool:
+    def _is_user(self, query: PolicyQuery) -> bool:
         principal = query.principal
         if self.account:
             same = self.account == principal.account and principal.is_user
@@ -178,7 +178,7 @@ class Statement:
     not_principals: bool = False
     source: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
 
-    def applies(self, query: Ask) -> bool:
+    def applies(self, query: PolicyQuery) -> bool:
         return (
             self.matches_action(query.action)
             and self.matches_principal(query)
@@ -190,11 +190,11 @@ class Statement:
         name = action.lower()
         return any(p.matches(name, no_variables) for p in self.actions) is not self.not_actions
 
-    def matches_resource(self, query: Ask) -> bool:
+    def matches_resource(self, query: PolicyQuery) -> bool:
         matches = any(p.matches(query.resource, query.lookup) for p in self.resources)
         return matches is not self.not_resources
 
-    def matches_principal(self, query: Ask) -> bool:
+    def matches_principal(self, query: PolicyQuery) -> bool:
         if self.principals is None:
             return True
         # NotPrincipal with an account exempts the account itself, not its users.
@@ -207,7 +207,7 @@ class Statement:
         """Whether a condition depends on more than the caller's identity."""
         return any(condition.key not in IDENTITY_KEYS for condition in self.conditions)
 
-    def written_conditions(self) -> list[tuple[str, str, Condition]]:
+    def conditions_with_spelling(self) -> list[tuple[str, str, Condition]]:
         """Return each condition with its operator and key as the policy spells them."""
         blocks = self.source.get("Condition", {})
         written = [(operator, key) for operator, keys in blocks.items() for key in keys]
@@ -223,7 +223,7 @@ class Statement:
         if not self.allows or self.principals is None:
             return False
         anyone = self.not_principals or any(ref.kind == "anyone" for ref in self.principals)
-        return anyone and not any(_restricts(condition) for condition in self.conditions)
+        return anyone and not any(_restricts_callers(condition) for condition in self.conditions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,7 +233,7 @@ class Policy:
     statements: tuple[Statement, ...]
     title: str = field(default="", compare=False)
 
-    def decide(self, query: Ask) -> Decision:
+    def decide(self, query: PolicyQuery) -> Decision:
         """Return the decision of the policy: "deny" when any statement denies."""
         decision: Decision = "none"
         for statement in self.statements:
@@ -245,7 +245,7 @@ class Policy:
                 decision = "allow"
         return decision
 
-    def at_best(self, is_unknown: Callable[[str], bool]) -> "Policy":
+    def best_case(self, is_unknown: Callable[[str], bool]) -> "Policy":
         """Return the policy as if some condition keys had the values that suit the caller best."""
         statements = []
         for one in self.statements:
@@ -266,7 +266,7 @@ def is_public(policy: Policy) -> bool:
     return any(statement.is_public for statement in policy.statements)
 
 
-def _restricts(condition: Condition) -> bool:
+def _restricts_callers(condition: Condition) -> bool:
     """Return whether a condition keeps a statement from being public."""
     if condition.key not in RESTRICTING_KEYS or condition.operator not in _POSITIVE:
         return False

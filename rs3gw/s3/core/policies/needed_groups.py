@@ -35,7 +35,7 @@ class GroupConditions:
         return sorted({*kept.values(), *sorted(set(groups))[:2]})
 
 
-def conditions_in(policies: Iterable[Policy]) -> GroupConditions:
+def group_conditions(policies: Iterable[Policy]) -> GroupConditions:
     found = {
         (condition, statement.allows)
         for policy in policies

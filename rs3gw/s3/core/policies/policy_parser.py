@@ -58,9 +58,9 @@ def parse_user_policy(text: str | bytes) -> Policy:
 
 def _parse(given: str | bytes, *, bucket: str | None) -> Policy:
     text = _decode(given)
-    document = _load(text)
+    document = _load_json(text)
     try:
-        return _policy(document, bucket=bucket)
+        return _parse_policy(document, bucket=bucket)
     except PolicyError as error:
         raise PolicyError(error.reason, error.path, position_of(text, error.path)) from None
 
@@ -70,7 +70,7 @@ def _refuse(reason: str, *path: str | int) -> NoReturn:
 
 
 @contextmanager
-def _inside(*path: str | int) -> Iterator[None]:
+def _error_path(*path: str | int) -> Iterator[None]:
     """Mark the errors of the block as being in this element."""
     try:
         yield
@@ -90,7 +90,7 @@ def _decode(given: str | bytes) -> str:
         _refuse(f"{_NOT_JSON}: {encoding_problem(error)}.")
 
 
-def _load(text: str) -> dict[str, Any]:
+def _load_json(text: str) -> dict[str, Any]:
     duplicates = []
 
     def as_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -120,7 +120,7 @@ def _check_fields(element: Mapping[str, Any], allowed: frozenset[str]) -> None:
         _refuse(f"Unknown field {unknown[0][:100]!a}", unknown[0])
 
 
-def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
+def _parse_policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
     _check_fields(document, _DOCUMENT)
     version = document.get("Version", VERSIONS[0])
     if version not in VERSIONS:
@@ -135,14 +135,14 @@ def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
     is_list = isinstance(given, list)
     statements = []
     for index, statement in enumerate(given if is_list else [given]):
-        with _inside("Statement", index) if is_list else _inside("Statement"):
+        with _error_path("Statement", index) if is_list else _error_path("Statement"):
             statements.append(
-                _statement(statement, bucket=bucket, variables=version == VERSIONS[1])
+                _parse_statement(statement, bucket=bucket, variables=version == VERSIONS[1])
             )
     return Policy(tuple(statements))
 
 
-def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statement:
+def _parse_statement(statement: Any, *, bucket: str | None, variables: bool) -> Statement:
     if not isinstance(statement, dict):
         _refuse("Invalid policy syntax: a statement must be an object.")
     _check_fields(statement, _STATEMENT if bucket is None else _BUCKET_STATEMENT)
@@ -155,20 +155,23 @@ def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statem
         _refuse(f"Invalid effect: {str(effect)[:100]!a}", "Effect")
     principals, principal = None, ""
     if bucket is not None:
-        principal = _one_of(statement, "Principal")
-        with _inside(principal):
-            principals = _principals(statement[principal])
+        principal = _element_or_negation(statement, "Principal")
+        with _error_path(principal):
+            principals = _parse_principals(statement[principal])
     if principal == "NotPrincipal" and effect == "Allow":
         _refuse(
             "Allow with NotPrincipal is not supported: it would allow everybody else.", principal
         )
-    action, resource = _one_of(statement, "Action"), _one_of(statement, "Resource")
-    with _inside(action):
-        actions = _actions(statement[action], bucket=bucket)
-    with _inside(resource):
-        resources = _resources(statement[resource], bucket=bucket, variables=variables)
-    with _inside("Condition"):
-        conditions = _conditions(statement.get("Condition", {}), variables=variables)
+    action, resource = (
+        _element_or_negation(statement, "Action"),
+        _element_or_negation(statement, "Resource"),
+    )
+    with _error_path(action):
+        actions = _parse_actions(statement[action], bucket=bucket)
+    with _error_path(resource):
+        resources = _parse_resources(statement[resource], bucket=bucket, variables=variables)
+    with _error_path("Condition"):
+        conditions = _parse_conditions(statement.get("Condition", {}), variables=variables)
     return Statement(
         allows=effect == "Allow",
         actions=actions,
@@ -182,7 +185,7 @@ def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statem
     )
 
 
-def _one_of(statement: Mapping[str, Any], name: str) -> str:
+def _element_or_negation(statement: Mapping[str, Any], name: str) -> str:
     """Return `name` or `NotName`, whichever the statement has."""
     names = [known for known in (name, f"Not{name}") if known in statement]
     if not names:
@@ -192,16 +195,16 @@ def _one_of(statement: Mapping[str, Any], name: str) -> str:
     return names[0]
 
 
-def _texts(value: Any, reason: str) -> list[str]:
+def _string_list(value: Any, reason: str) -> list[str]:
     texts = value if isinstance(value, list) else [value]
     if not texts or not all(isinstance(text, str) and text for text in texts):
         _refuse(reason)
     return texts
 
 
-def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
+def _parse_actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
     shape = _ANY_ACTION if bucket is None else _S3_ACTION
-    actions = _texts(value, "Policy has invalid action")
+    actions = _string_list(value, "Policy has invalid action")
     for index, action in enumerate(actions):
         if not shape.fullmatch(action):
             form = "s3:NAME" if bucket else "SERVICE:NAME"
@@ -209,22 +212,22 @@ def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
     return tuple(compile_pattern(action.lower(), variables=False) for action in actions)
 
 
-def _resources(value: Any, *, bucket: str | None, variables: bool) -> tuple[Pattern, ...]:
-    texts = _texts(value, "Policy has invalid resource")
+def _parse_resources(value: Any, *, bucket: str | None, variables: bool) -> tuple[Pattern, ...]:
+    texts = _string_list(value, "Policy has invalid resource")
     for index, text in enumerate(texts):
         is_arn = text == "*" or text.startswith("arn:")
-        if not (is_arn if bucket is None else _in_bucket(text, bucket)):
+        if not (is_arn if bucket is None else _is_in_bucket(text, bucket)):
             _refuse("Policy has invalid resource", index)
-    return tuple(_resource(text, variables=variables) for text in texts)
+    return tuple(_compile_resource(text, variables=variables) for text in texts)
 
 
-def _resource(text: str, *, variables: bool) -> Pattern:
+def _compile_resource(text: str, *, variables: bool) -> Pattern:
     """Compile a resource; the account in the ARN of a bucket is ignored."""
     arn = _S3_ARN.fullmatch(text)
     return compile_pattern(f"arn:aws:s3:::{arn[1]}" if arn else text, variables=variables)
 
 
-def _in_bucket(text: str, bucket: str) -> bool:
+def _is_in_bucket(text: str, bucket: str) -> bool:
     arn = _S3_ARN.fullmatch(text)
     if arn is None:
         return text == "*"
@@ -232,20 +235,20 @@ def _in_bucket(text: str, bucket: str) -> bool:
     return pattern.matches(bucket, no_variables)
 
 
-def _principals(value: Any) -> tuple[PrincipalRef, ...]:
+def _parse_principals(value: Any) -> tuple[PrincipalRef, ...]:
     if value == "*":
         return (PrincipalRef("anyone"),)
     if not isinstance(value, dict) or not value or set(value) - _PRINCIPAL_TYPES:
         _refuse("Invalid principal in policy")
     refs = [
-        _principal(kind, text)
+        _parse_principal(kind, text)
         for kind, texts in value.items()
-        for text in _texts(texts, "Invalid principal in policy")
+        for text in _string_list(texts, "Invalid principal in policy")
     ]
     return tuple(refs)
 
 
-def _principal(kind: str, text: str) -> PrincipalRef:
+def _parse_principal(kind: str, text: str) -> PrincipalRef:
     if kind == "Service":
         return PrincipalRef("service", name=text)
     if kind == "Federated":
@@ -273,7 +276,7 @@ def _condition_text(value: Any) -> str:
     return value
 
 
-def _conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
+def _parse_conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
     if not isinstance(value, dict) or not all(isinstance(keys, dict) for keys in value.values()):
         _refuse("Condition must be an object of operators, each an object of keys.")
     conditions = []
@@ -281,7 +284,7 @@ def _conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
         if not keys:
             _refuse("A condition needs a key and at least one value.", operator)
         for key, values in keys.items():
-            with _inside(operator, key):
+            with _error_path(operator, key):
                 texts = tuple(
                     map(_condition_text, values if isinstance(values, list) else [values])
                 )

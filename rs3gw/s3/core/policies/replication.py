@@ -24,13 +24,13 @@ def _with_accounts(statement: Statement) -> Statement:
     return replace(statement, principals=principals)
 
 
-def for_any_key(policy: Policy) -> Policy:
+def allows_ignoring_resources(policy: Policy) -> Policy:
     """Return what a policy allows for at least some keys, as if it allowed that for all."""
     allowing = (statement for statement in policy.statements if statement.allows)
     return Policy(tuple(replace(one, resources=(), not_resources=True) for one in allowing))
 
 
-def denials(policy: Policy) -> Policy:
+def replication_denials(policy: Policy) -> Policy:
     """Return the statements that deny actions of replication by their names.
 
     A Deny of `s3:*` outside an office's network is about clients, and does not stop a bucket's

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.signature_v4 import Claim
+from rs3gw.s3.core.signature_v4 import SignatureParams
 
 # Operations whose XML document gives condition keys their values.
 DOCUMENT_OPERATIONS = frozenset(
@@ -21,7 +21,7 @@ CONTINUING_OPERATIONS = frozenset({"CompleteMultipartUpload", "UploadPart", "Upl
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Document:
+class RequestDocument:
     """The values in a request's XML document that condition keys use."""
 
     lock_mode: str = ""
@@ -33,18 +33,18 @@ class Document:
     bucket_tags: Mapping[str, str] = field(default_factory=dict)
 
 
-def parse_document(operation: str, body: bytes) -> Document:
+def parse_document(operation: str, body: bytes) -> RequestDocument:
     """Read the document of one of `DOCUMENT_OPERATIONS`, with the operation's own parser."""
     if operation == "PutObjectRetention":
         mode, until = object_lock.parse_retention(body)
         event_hold = xml.parse(body).findtext("EventHold", "").strip()
-        return Document(lock_mode=mode, retain_until=until, event_hold=event_hold)
+        return RequestDocument(lock_mode=mode, retain_until=until, event_hold=event_hold)
     if operation == "PutObjectLegalHold":
-        return Document(legal_hold=object_lock.parse_legal_hold(body))
+        return RequestDocument(legal_hold=object_lock.parse_legal_hold(body))
     if operation == "PutObjectTagging":
-        return Document(object_tags=xml.parse_tagging(body, tags_max=xml.OBJECT_TAGS_MAX))
+        return RequestDocument(object_tags=xml.parse_tagging(body, tags_max=xml.OBJECT_TAGS_MAX))
     location, tags = xml.parse_bucket(body, tags_max=xml.BUCKET_TAGS_MAX)
-    return Document(location=location, bucket_tags=tags)
+    return RequestDocument(location=location, bucket_tags=tags)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -72,7 +72,7 @@ class RequestFacts:
     rights: Rights
     action: str = ""
     region: str = ""
-    claim: Claim | None = None
+    claim: SignatureParams | None = None
     address: str = ""
     is_secure: bool = False
     tls_version: str = ""
@@ -86,7 +86,7 @@ class RequestFacts:
     etag: str | None = None
     object_tags: Mapping[str, str] = field(default_factory=dict)
     bucket_tags: Callable[[], Mapping[str, str]] = dict
-    document: Callable[[], Document] = Document
+    document: Callable[[], RequestDocument] = RequestDocument
     upload_headers: Callable[[], Mapping[str, str]] = dict
 
     @property

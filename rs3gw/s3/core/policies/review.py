@@ -17,7 +17,7 @@ from rs3gw.s3.core.policies.action_names import Action
 from rs3gw.s3.core.policies.condition_operators import Condition
 from rs3gw.s3.core.policies.model import Policy, Statement
 from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy, parse_user_policy
-from rs3gw.s3.core.policies.suggestions import MISSPELLED, did_you_mean, likely_action, likely_key
+from rs3gw.s3.core.policies.suggestions import MISSPELLED, did_you_mean, suggest_action, suggest_key
 from rs3gw.s3.core.policies.wildcard import Pattern, Variable, no_variables
 
 WARNINGS_MAX = 20
@@ -53,7 +53,7 @@ class Review:
     never_matches: bool = False
 
 
-def check(text: str | bytes, *, bucket: str = "", stored: str = "") -> Policy:
+def validate_policy(text: str | bytes, *, bucket: str = "", stored: str = "") -> Policy:
     """Return a policy that may be saved: that of a bucket, or else one for users.
 
     Args:
@@ -71,7 +71,7 @@ def check(text: str | bytes, *, bucket: str = "", stored: str = "") -> Policy:
             if finding.refusal:
                 decoded = text if isinstance(text, str) else text.decode()
                 path = (*_path_of_statement(decoded, index), *finding.path)
-                reason = printable(f"{finding.refusal}: {finding.message}")
+                reason = replace_surrogates(f"{finding.refusal}: {finding.message}")
                 raise PolicyError(reason, path, position_of(decoded, path))
     return policy
 
@@ -97,7 +97,9 @@ def review(text: str, *, bucket: str = "") -> Review:
         f"Statement {name}{' can never match' if one.never_matches else ''}: {one.message}"
         for name, one in first[:WARNINGS_MAX]
     )
-    return Review(tuple(map(printable, sentences)), any(one.never_matches for _, one in first))
+    return Review(
+        tuple(map(replace_surrogates, sentences)), any(one.never_matches for _, one in first)
+    )
 
 
 def warnings(text: str, *, bucket: str = "") -> list[str]:
@@ -110,7 +112,7 @@ def statement_name(statement: Statement, number: int) -> str:
     return f"{number} ({sid[:100]})" if sid else str(number)
 
 
-def printable(text: str) -> str:
+def replace_surrogates(text: str) -> str:
     """Replace halves of surrogate pairs, which JSON can name and no response can carry."""
     return text.encode(errors="replace").decode()
 
@@ -124,7 +126,7 @@ def _path_of_statement(text: str, index: int) -> Path:
     return ("Statement", index) if isinstance(statements, list) else ("Statement",)
 
 
-def _listed(statement: Statement, element: str) -> Iterator[tuple[str, Path]]:
+def _element_values(statement: Statement, element: str) -> Iterator[tuple[str, Path]]:
     """Yield the values of an element or of its negation, each with its path."""
     name = element if element in statement.source else f"Not{element}"
     value = statement.source[name]
@@ -135,43 +137,45 @@ def _listed(statement: Statement, element: str) -> Iterator[tuple[str, Path]]:
 
 
 def _findings(statement: Statement, bucket: str) -> Iterator[Finding]:
-    named = {one for text, _ in _listed(statement, "Action") for one in _actions_of(text, bucket)}
+    named = {
+        one for text, _ in _element_values(statement, "Action") for one in _actions_of(text, bucket)
+    }
     actions = set(_actions_of("*", bucket)) - named if statement.not_actions else named
     is_served = any(action.is_served for action in actions)
     has_bad_names = False
-    for finding in _of_action_names(statement, bucket):
+    for finding in _review_actions(statement, bucket):
         has_bad_names = True
         yield replace(finding, never_matches=not is_served)
     if not is_served and not has_bad_names:
         yield Finding("rs3gw serves none of its actions.", never_matches=True)
     if statement.principals and not statement.not_principals:
-        yield from _of_principals(statement)
+        yield from _review_principals(statement)
     if actions and not statement.not_resources:
-        yield from _of_resources(statement, actions, bucket)
-    yield from _of_variables(statement)
-    for operator, key, condition in statement.written_conditions():
-        for finding in _of_condition(key, condition, actions, bucket):
+        yield from _review_resources(statement, actions, bucket)
+    yield from _review_variables(statement)
+    for operator, key, condition in statement.conditions_with_spelling():
+        for finding in _review_condition(key, condition, actions, bucket):
             yield replace(finding, path=("Condition", operator, key))
 
 
 def _actions_of(pattern: str, bucket: str) -> list[Action]:
-    found = action_names.matching(pattern)
+    found = action_names.matching_actions(pattern)
     return [action for action in found if not bucket or action.scope != "account"]
 
 
-def _of_action_names(statement: Statement, bucket: str) -> Iterator[Finding]:
+def _review_actions(statement: Statement, bucket: str) -> Iterator[Finding]:
     """Policies of users may name the actions of other services, which are not checked."""
-    for text, path in _listed(statement, "Action"):
+    for text, path in _element_values(statement, "Action"):
         if _actions_of(text, bucket) or not (bucket or text.lower().startswith(_OWN_SERVICES)):
             continue
-        if action_names.matching(text):
+        if action_names.matching_actions(text):
             problem = "is not about one bucket or its objects. Put it into a policy for users."
         else:
-            problem = f"matches no action.{did_you_mean(likely_action(text))}"
+            problem = f"matches no action.{did_you_mean(suggest_action(text))}"
         yield Finding(f"{text[:100]} {problem}", path, _BAD_ACTION)
 
 
-def _of_principals(statement: Statement) -> Iterator[Finding]:
+def _review_principals(statement: Statement) -> Iterator[Finding]:
     # A role stands for its account when another region replicates.
     refs = statement.principals or ()
     if all(ref.kind in ("service", "other") and not ref.account for ref in refs):
@@ -182,7 +186,7 @@ def _of_principals(statement: Statement) -> Iterator[Finding]:
 def _scopes_of(resource: Pattern) -> set[str]:
     """Return the kinds of resource that a pattern can match."""
     if not resource.text.startswith(_ARN):
-        is_wide = resource.matches_some_from(_ARN, lambda key: "")
+        is_wide = resource.matches_some_with_prefix(_ARN, lambda key: "")
         return {"account", "bucket", "object"} if is_wide else {"account"}
     name, slash, _ = resource.text.removeprefix(_ARN).partition("/")
     if slash:
@@ -191,14 +195,14 @@ def _scopes_of(resource: Pattern) -> set[str]:
     return {"account", "bucket", "object"} if "*" in name else {"account", "bucket"}
 
 
-def _of_resources(statement: Statement, actions: set[Action], bucket: str) -> Iterator[Finding]:
+def _review_resources(statement: Statement, actions: set[Action], bucket: str) -> Iterator[Finding]:
     scopes = {scope for resource in statement.resources for scope in _scopes_of(resource)}
     never_matches = all(action.scope not in scopes for action in actions)
     if statement.not_actions:
         return
     # Programs written for MinIO allow listings and downloads on `bucket/*` in one statement.
     is_refused = bool(bucket) and (never_matches or not statement.allows)
-    for text, path in _listed(statement, "Action"):
+    for text, path in _element_values(statement, "Action"):
         named = _actions_of(text, bucket)
         if named and all(action.scope not in scopes for action in named):
             arn = _ARN + (bucket or "BUCKET") + ("/*" if named[0].scope == "object" else "")
@@ -206,7 +210,7 @@ def _of_resources(statement: Statement, actions: set[Action], bucket: str) -> It
             yield Finding(message, path, _BAD_RESOURCE if is_refused else "", never_matches)
 
 
-def _of_variables(statement: Statement) -> Iterator[Finding]:
+def _review_variables(statement: Statement) -> Iterator[Finding]:
     problems = [_variable_problem(resource) for resource in statement.resources]
     never_matches = all(problems) and not statement.not_resources
     for problem in filter(None, dict.fromkeys(problems)):
@@ -221,12 +225,12 @@ def _variable_problem(resource: Pattern) -> str:
     for variable in variables:
         key = condition_keys.find(variable.key)
         if variable.default is None and (key is None or key.is_never_set):
-            hint = "" if key else did_you_mean(likely_key(variable.key))
+            hint = "" if key else did_you_mean(suggest_key(variable.key))
             return f"the variable {variable.key[:100]} never has a value here.{hint}"
     return ""
 
 
-def _of_condition(
+def _review_condition(
     name: str, condition: Condition, actions: set[Action], bucket: str
 ) -> Iterator[Finding]:
     key, shown = condition_keys.find(name), name[:100]
@@ -234,7 +238,7 @@ def _of_condition(
     result = f"so its condition {'always' if holds else 'never'} holds."
     if key is None:
         refusal = _BAD_KEY if _is_refused_key(name.lower(), bucket) else ""
-        hint = did_you_mean(likely_key(name)) if refusal else ""
+        hint = did_you_mean(suggest_key(name)) if refusal else ""
         yield Finding(f"{shown} is unknown, {result}{hint}", (), refusal, not holds)
     elif key.is_never_set:
         message = f"{shown} is never set here, {result} rs3gw does not have {key.description}."
@@ -247,5 +251,5 @@ def _of_condition(
 def _is_refused_key(name: str, bucket: str) -> bool:
     """Amazon accepts any global key and keeps adding some, so only misspelled ones are refused."""
     if name.startswith("aws:"):
-        return bool(likely_key(name, MISSPELLED))
+        return bool(suggest_key(name, MISSPELLED))
     return bool(bucket) or ":" not in name or name.startswith((*_OWN_SERVICES, "jwt:"))

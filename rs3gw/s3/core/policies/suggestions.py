@@ -32,14 +32,14 @@ def _closest(name: str, candidates: Iterable[str], cutoff: float) -> str:
     return by_name[found[0]] if found else ""
 
 
-def likely_action(name: str) -> str:
+def suggest_action(name: str) -> str:
     """Return "" if no action is similar."""
     service = "sts:" if name.lower().startswith("sts:") else "s3:"
     names = (one.name for one in action_names.KNOWN if one.name.startswith(service))
     return _ACTION_FOR.get(name.lower()) or _closest(name.replace("*", ""), names, SIMILAR)
 
 
-def likely_key(name: str, cutoff: float = SIMILAR) -> str:
+def suggest_key(name: str, cutoff: float = SIMILAR) -> str:
     """Return "" if no condition key is similar."""
     family, _, member = name.partition("/")
     found = _closest(family, (key.name for key in KEYS if key.name != "jwt:"), cutoff)

@@ -69,20 +69,20 @@ def policy_text(kind: str, bucket: str, *, sees_names: bool = False) -> str:
     template = TEMPLATES[kind]
     name = bucket or "*"
     statements = [
-        _allow(template.on_bucket, f"{_ARN}{name}"),
-        _allow(template.on_objects, f"{_ARN}{name}/*"),
+        _allow_statement(template.on_bucket, f"{_ARN}{name}"),
+        _allow_statement(template.on_objects, f"{_ARN}{name}/*"),
     ]
     if sees_names or not bucket:
-        statements.append(_allow(("ListAllMyBuckets",), "*"))
+        statements.append(_allow_statement(("ListAllMyBuckets",), "*"))
     return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
 
 
-def _allow(actions: tuple[str, ...], resource: str) -> dict[str, object]:
+def _allow_statement(actions: tuple[str, ...], resource: str) -> dict[str, object]:
     named = [f"s3:{action}" for action in sorted(actions)]
     return {"Effect": "Allow", "Action": named, "Resource": resource}
 
 
-def describe(text: str) -> str:
+def describe_template_policy(text: str) -> str:
     """Return in words what a policy allows; "" when it comes from no template."""
     bucket = text.partition(_ARN)[2].partition('"')[0]
     for kind, template in TEMPLATES.items():

@@ -65,7 +65,7 @@ class Pattern:
 
     def matches(self, text: str, lookup: Lookup) -> bool:
         """Return whether the whole text matches; a variable without a value matches nothing."""
-        pieces = _bind(self.pieces, lookup)
+        pieces = _bind_variables(self.pieces, lookup)
         if pieces is None:
             return False
         first, last = pieces[0], pieces[-1]
@@ -81,14 +81,14 @@ class Pattern:
             position = index + piece.size
         return True
 
-    def matches_all_from(self, start: str, lookup: Lookup) -> bool:
+    def matches_all_with_prefix(self, start: str, lookup: Lookup) -> bool:
         """Return whether every text that begins with `start` matches."""
         ends_with_star = len(self.pieces) > 1 and not self.pieces[-1].tokens
         return ends_with_star and self.matches(start, lookup)
 
-    def matches_some_from(self, start: str, lookup: Lookup) -> bool:
+    def matches_some_with_prefix(self, start: str, lookup: Lookup) -> bool:
         """Return whether any text that begins with `start` can match."""
-        pieces = _bind(self.pieces, lookup)
+        pieces = _bind_variables(self.pieces, lookup)
         if pieces is None or (len(pieces) == 1 and pieces[0].size < len(start)):
             return False
         # The first star takes the rest of `start`, so only what precedes it can differ.
@@ -98,7 +98,7 @@ class Pattern:
         return all(char in (None, given) for char, given in zip(wanted, start, strict=False))
 
 
-def _piece(tokens: tuple[Token, ...]) -> Piece:
+def _compile_piece(tokens: tuple[Token, ...]) -> Piece:
     if any(isinstance(token, Variable) for token in tokens):
         return Piece(tokens, None, None, 0)
     if all(isinstance(token, str) for token in tokens):
@@ -111,28 +111,28 @@ def _piece(tokens: tuple[Token, ...]) -> Piece:
     return Piece(tokens, None, re.compile(source, re.DOTALL), size)
 
 
-def _bind(pieces: tuple[Piece, ...], lookup: Lookup) -> tuple[Piece, ...] | None:
+def _bind_variables(pieces: tuple[Piece, ...], lookup: Lookup) -> tuple[Piece, ...] | None:
     """Replace variables by their values, in which wildcards have no meaning."""
     bound: list[Piece] = []
     for piece in pieces:
         if piece.literal is not None or piece.regex is not None:
             bound.append(piece)
             continue
-        tokens = tuple(_value(token, lookup) for token in piece.tokens)
+        tokens = tuple(_resolve_token(token, lookup) for token in piece.tokens)
         if None in tokens:
             return None
-        bound.append(_piece(tuple(token for token in tokens if token is not None)))
+        bound.append(_compile_piece(tuple(token for token in tokens if token is not None)))
     return tuple(bound)
 
 
-def _value(token: Token, lookup: Lookup) -> Token | None:
+def _resolve_token(token: Token, lookup: Lookup) -> Token | None:
     if not isinstance(token, Variable):
         return token
     value = lookup(token.key)
     return token.default if value is None else value
 
 
-def _variable(inside: str) -> Token:
+def _parse_variable(inside: str) -> Token:
     if inside.strip() in _ESCAPED:
         return inside.strip()
     defaulted = _DEFAULTED.fullmatch(inside)
@@ -141,7 +141,7 @@ def _variable(inside: str) -> Token:
     return Variable(inside.strip().lower())
 
 
-def _plain(text: str, *, wildcards: bool) -> Iterator[Token | None]:
+def _literal_tokens(text: str, *, wildcards: bool) -> Iterator[Token | None]:
     """Yield the tokens of a text without variables; None for a star."""
     if not wildcards:
         if text:
@@ -156,15 +156,15 @@ def _plain(text: str, *, wildcards: bool) -> Iterator[Token | None]:
             yield part
 
 
-def _tokens(text: str, *, wildcards: bool, variables: bool) -> Iterator[Token | None]:
+def _tokenize(text: str, *, wildcards: bool, variables: bool) -> Iterator[Token | None]:
     position = 0
     for match in _VARIABLE.finditer(text) if variables else ():
         if not match[1].strip():
             continue
-        yield from _plain(text[position : match.start()], wildcards=wildcards)
-        yield _variable(match[1])
+        yield from _literal_tokens(text[position : match.start()], wildcards=wildcards)
+        yield _parse_variable(match[1])
         position = match.end()
-    yield from _plain(text[position:], wildcards=wildcards)
+    yield from _literal_tokens(text[position:], wildcards=wildcards)
 
 
 def compile_pattern(text: str, *, variables: bool, wildcards: bool = True) -> Pattern:
@@ -175,12 +175,12 @@ def compile_pattern(text: str, *, variables: bool, wildcards: bool = True) -> Pa
         wildcards: Whether `*` and `?` stand for other characters.
     """
     pieces: list[list[Token]] = [[]]
-    for token in _tokens(text, wildcards=wildcards, variables=variables):
+    for token in _tokenize(text, wildcards=wildcards, variables=variables):
         if token is not None:
             pieces[-1].append(token)
         elif pieces[-1] or len(pieces) == 1:
             pieces.append([])
-    return Pattern(text, tuple(_piece(tuple(tokens)) for tokens in pieces))
+    return Pattern(text, tuple(_compile_piece(tuple(tokens)) for tokens in pieces))
 
 
 def no_variables(_: str) -> None:

@@ -34,7 +34,7 @@ class LifecycleFilter:
         bounds = (self.larger_than_bytes, self.smaller_than_bytes)
         return bool(self.tags) or bounds != (None, None)
 
-    def fits_content(self, tags: Mapping[str, str], size_bytes: int) -> bool:
+    def matches_tags_and_size(self, tags: Mapping[str, str], size_bytes: int) -> bool:
         if self.larger_than_bytes is not None and size_bytes <= self.larger_than_bytes:
             return False
         if self.smaller_than_bytes is not None and size_bytes >= self.smaller_than_bytes:
@@ -134,7 +134,7 @@ class Deletion:
     rule_id: str
 
 
-def decide_key(  # noqa: PLR0913  (the facts of one decision)
+def deletions_for_key(  # noqa: PLR0913  (the facts of one decision)
     rules: Iterable[LifecycleRule],
     key: str,
     versions: Sequence[VersionFacts],
@@ -152,7 +152,7 @@ def decide_key(  # noqa: PLR0913  (the facts of one decision)
         newer_noncurrent: Number of noncurrent versions that are newer than these.
         is_whole: Whether these are all versions of the key.
     """
-    active = _active(rules, key)
+    active = _active_rules(rules, key)
     is_alone = is_whole and newer_noncurrent == 0 and len(versions) == 1
     time = _Clock(now.timestamp(), day_seconds)
     deletions = []
@@ -170,16 +170,16 @@ class _Clock:
     day_seconds: float
 
     def is_days_old(self, since: datetime, days: int) -> bool:
-        return self.now >= _due(since, days, self.day_seconds)
+        return self.now >= _due_time(since, days, self.day_seconds)
 
 
-def _due(since: datetime, days: int, day_seconds: float) -> float:
+def _due_time(since: datetime, days: int, day_seconds: float) -> float:
     """Return when something becomes `days` old, in seconds since 1970."""
     due = since.timestamp() + days * day_seconds
     return math.ceil(due / DAY_SECONDS) * DAY_SECONDS if day_seconds == DAY_SECONDS else due
 
 
-def _active(rules: Iterable[LifecycleRule], key: str) -> list[LifecycleRule]:
+def _active_rules(rules: Iterable[LifecycleRule], key: str) -> list[LifecycleRule]:
     return [rule for rule in rules if rule.is_enabled and key.startswith(rule.key_prefix())]
 
 
@@ -191,7 +191,7 @@ def _decide_version(
     *,
     is_alone: bool,
 ) -> Deletion | None:
-    for rule in _matching(rules, facts):
+    for rule in _matching_rules(rules, facts):
         kind = None
         if not facts.is_latest:
             if _is_noncurrent_due(rule, facts, time, newer_noncurrent):
@@ -206,14 +206,14 @@ def _decide_version(
     return None
 
 
-def _matching(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
+def _matching_rules(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
     """Yield the rules whose filter a version matches; their prefix was checked before."""
     for rule in rules:
         rule_filter = rule.effective_filter()
         if facts.is_delete_marker:
             if not rule_filter.has_tags_or_sizes():
                 yield rule
-        elif rule_filter.fits_content(facts.tags, facts.size_bytes):
+        elif rule_filter.matches_tags_and_size(facts.tags, facts.size_bytes):
             yield rule
 
 
@@ -243,7 +243,7 @@ def _is_noncurrent_due(
     return time.is_days_old(facts.became_noncurrent_at, expiration.days or 0)
 
 
-def decide_upload(
+def should_abort_upload(
     rules: Iterable[LifecycleRule],
     key: str,
     initiated_at: datetime,
@@ -257,7 +257,7 @@ def decide_upload(
         rule.abort_days is not None
         and not rule.effective_filter().has_tags_or_sizes()
         and time.is_days_old(initiated_at, rule.abort_days)
-        for rule in _active(rules, key)
+        for rule in _active_rules(rules, key)
     )
 
 
@@ -278,12 +278,12 @@ def expiration_header(
         size_bytes=size_bytes,
     )
     expiries = []
-    for rule in _matching(_active(rules, key), facts):
+    for rule in _matching_rules(_active_rules(rules, key), facts):
         expiration = rule.expiration
         if expiration is not None and expiration.date is not None:
             expiries.append((expiration.date.timestamp(), rule.rule_id))
         elif expiration is not None and expiration.days is not None:
-            expiries.append((_due(last_modified, expiration.days, day_seconds), rule.rule_id))
+            expiries.append((_due_time(last_modified, expiration.days, day_seconds), rule.rule_id))
     if not expiries:
         return ""
     due, rule_id = min(expiries)
@@ -291,7 +291,7 @@ def expiration_header(
     return f'expiry-date="{date}", rule-id="{quote(rule_id, safe="")}"'
 
 
-def storage_class(
+def transitioned_class(
     rules: Iterable[LifecycleRule],
     key: str,
     facts: VersionFacts,
@@ -303,7 +303,7 @@ def storage_class(
     """Return the class that transitions have given to a version; "" for none."""
     time = _Clock(now.timestamp(), day_seconds)
     reached = []
-    for rule in _matching(_active(rules, key), facts):
+    for rule in _matching_rules(_active_rules(rules, key), facts):
         since = facts.last_modified if facts.is_latest else facts.became_noncurrent_at
         for step in rule.transitions if facts.is_latest else rule.noncurrent_transitions:
             if since is None or newer_noncurrent < (step.newer_versions or 0):
@@ -311,13 +311,15 @@ def storage_class(
             if step.date is not None:
                 due = step.date.timestamp()
             else:
-                due = _due(since, step.days or 0, day_seconds)
+                due = _due_time(since, step.days or 0, day_seconds)
             if time.now >= due:
                 reached.append((due, step.days or 0, step.storage_class))
     return max(reached)[2] if reached and not facts.is_delete_marker else ""
 
 
-def moving_to(rules: Iterable[LifecycleRule], names: Container[str]) -> list[LifecycleRule]:
+def rules_transitioning_to(
+    rules: Iterable[LifecycleRule], names: Container[str]
+) -> list[LifecycleRule]:
     """Return the enabled rules with transitions to these classes, without their other ones."""
     moving = []
     for rule in rules:

@@ -38,11 +38,11 @@ def parse_lifecycle(
     Transitions may name S3's storage classes and `classes`.
     """
     root = xml.parse(body)
-    elements = rule_elements.rules(root)
+    elements = rule_elements.rule_children(root)
     if root.tag != "LifecycleConfiguration" or len(elements) != len(root):
         raise xml.malformed()
     rules = tuple(_parse_rule(element, new_id) for element in elements)
-    if any(name not in WARM_TO_COLD and name not in classes for name in named_classes(rules)):
+    if any(name not in WARM_TO_COLD and name not in classes for name in referenced_classes(rules)):
         raise S3Error(
             "MalformedXML",
             f"StorageClass must be one of {', '.join(WARM_TO_COLD)}, or a class of this region.",
@@ -57,7 +57,7 @@ def parse_lifecycle(
     return rules
 
 
-def named_classes(rules: Iterable[LifecycleRule]) -> set[str]:
+def referenced_classes(rules: Iterable[LifecycleRule]) -> set[str]:
     return {s.storage_class for r in rules for s in (*r.transitions, *r.noncurrent_transitions)}
 
 
@@ -72,7 +72,7 @@ def _parse_rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
         "ID Status Prefix Filter Expiration NoncurrentVersionExpiration "
         "AbortIncompleteMultipartUpload Transition NoncurrentVersionTransition",
     )
-    rule_id = rule_elements.rule_id(children.get("ID"), new_id)
+    rule_id = rule_elements.parse_rule_id(children.get("ID"), new_id)
     is_enabled = rule_elements.is_enabled(children.get("Status"))
     if ("Prefix" in children) == ("Filter" in children):
         raise xml.malformed()
@@ -80,18 +80,20 @@ def _parse_rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
     rule = LifecycleRule(
         rule_id=rule_id,
         is_enabled=is_enabled,
-        prefix=rule_elements.prefix(children.get("Prefix")),
-        filter=_filter(children["Filter"]) if "Filter" in children else None,
-        expiration=_expiration(children["Expiration"]) if "Expiration" in children else None,
-        noncurrent_expiration=_noncurrent(children[noncurrent]) if noncurrent in children else None,
-        abort_days=_abort_days(children[abort]) if abort in children else None,
-        transitions=tuple(_transition(child) for child in element.findall("Transition")),
+        prefix=rule_elements.parse_prefix(children.get("Prefix")),
+        filter=_parse_filter(children["Filter"]) if "Filter" in children else None,
+        expiration=_parse_expiration(children["Expiration"]) if "Expiration" in children else None,
+        noncurrent_expiration=_parse_noncurrent_expiration(children[noncurrent])
+        if noncurrent in children
+        else None,
+        abort_days=_parse_abort_days(children[abort]) if abort in children else None,
+        transitions=tuple(_parse_transition(child) for child in element.findall("Transition")),
         noncurrent_transitions=tuple(
-            _noncurrent_transition(child)
+            _parse_noncurrent_transition(child)
             for child in element.findall("NoncurrentVersionTransition")
         ),
     )
-    _check(rule)
+    _validate_rule(rule)
     return rule
 
 
@@ -99,7 +101,7 @@ def _children(element: Element, names: str) -> dict[str, Element]:
     return xml.children(element, names, repeated=_REPEATED)
 
 
-def _number(element: Element | None) -> int | None:
+def _parse_number(element: Element | None) -> int | None:
     if element is None:
         return None
     text = (element.text or "").strip()
@@ -108,8 +110,8 @@ def _number(element: Element | None) -> int | None:
     return int(text)
 
 
-def _days(element: Element | None, name: str, *, minimum: int = 1) -> int | None:
-    days = _number(element)
+def _parse_days(element: Element | None, name: str, *, minimum: int = 1) -> int | None:
+    days = _parse_number(element)
     if days is not None and days < minimum:
         kind = "positive" if minimum else "nonnegative"
         raise S3Error("InvalidArgument", f"{name} action must be a {kind} integer")
@@ -118,7 +120,7 @@ def _days(element: Element | None, name: str, *, minimum: int = 1) -> int | None
     return days
 
 
-def _date(element: Element | None) -> datetime | None:
+def _parse_date(element: Element | None) -> datetime | None:
     if element is None:
         return None
     text = (element.text or "").strip()
@@ -139,22 +141,22 @@ def _date(element: Element | None) -> datetime | None:
     return utc
 
 
-def _filter(element: Element) -> LifecycleFilter:
+def _parse_filter(element: Element) -> LifecycleFilter:
     children = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan And")
     if "And" in children:
         if len(element) > 1:
             raise xml.malformed()
-        return replace(_predicates(children["And"]), is_and=True)
-    rule_filter = _predicates(element)
+        return replace(_parse_predicates(children["And"]), is_and=True)
+    rule_filter = _parse_predicates(element)
     # Only one predicate is allowed outside an And; an empty prefix does not count.
     if len(element) - (rule_filter.prefix == "") > 1:
         raise xml.malformed()
     return rule_filter
 
 
-def _predicates(element: Element) -> LifecycleFilter:
+def _parse_predicates(element: Element) -> LifecycleFilter:
     children = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan")
-    larger, smaller = (_number(children.get(name)) for name in SIZES)
+    larger, smaller = (_parse_number(children.get(name)) for name in SIZES)
     if (larger or 0) < 0 or (smaller is not None and smaller < 1):
         raise S3Error("InvalidRequest", "An object size in a Filter must not be negative.")
     if larger is not None and smaller is not None and smaller <= larger:
@@ -163,48 +165,48 @@ def _predicates(element: Element) -> LifecycleFilter:
             "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.",
         )
     return LifecycleFilter(
-        prefix=rule_elements.prefix(children.get("Prefix")),
-        tags=_tags(element),
+        prefix=rule_elements.parse_prefix(children.get("Prefix")),
+        tags=_parse_tags(element),
         larger_than_bytes=larger,
         smaller_than_bytes=smaller,
     )
 
 
-def _tags(element: Element) -> tuple[tuple[str, str], ...]:
-    tags = rule_elements.tags(element)
+def _parse_tags(element: Element) -> tuple[tuple[str, str], ...]:
+    tags = rule_elements.parse_tags(element)
     if len({name for name, _ in tags}) != len(tags):
         raise S3Error("InvalidRequest", "Duplicate Tag Keys are not allowed.")
     xml.check_tags(tags, tags_max=len(tags))
     return tuple(tags)
 
 
-def _expiration(element: Element) -> Expiration:
+def _parse_expiration(element: Element) -> Expiration:
     children = _children(element, "Days Date ExpiredObjectDeleteMarker")
     marker = (element.findtext("ExpiredObjectDeleteMarker") or "").strip().lower()
     has_marker = "ExpiredObjectDeleteMarker" in children
     if len(children) != 1 or (has_marker and marker not in ("true", "false")):
         raise xml.malformed()
     return Expiration(
-        days=_days(children.get("Days"), "'Days' for Expiration"),
-        date=_date(children.get("Date")),
+        days=_parse_days(children.get("Days"), "'Days' for Expiration"),
+        date=_parse_date(children.get("Date")),
         expired_delete_marker=marker == "true" if has_marker else None,
     )
 
 
-def _noncurrent(element: Element) -> NoncurrentExpiration:
+def _parse_noncurrent_expiration(element: Element) -> NoncurrentExpiration:
     children = _children(element, "NoncurrentDays NewerNoncurrentVersions")
     if "NoncurrentDays" not in children:
         # MinIO accepts a number of versions alone.
         raise S3Error("MalformedXML", "Add NoncurrentDays to NoncurrentVersionExpiration.")
     action = "NoncurrentVersionExpiration"
     return NoncurrentExpiration(
-        days=_days(children.get("NoncurrentDays"), f"'NoncurrentDays' for {action}"),
-        newer_versions=_newer(children.get("NewerNoncurrentVersions"), action),
+        days=_parse_days(children.get("NoncurrentDays"), f"'NoncurrentDays' for {action}"),
+        newer_versions=_parse_newer_versions(children.get("NewerNoncurrentVersions"), action),
     )
 
 
-def _newer(element: Element | None, action: str) -> int | None:
-    count = _days(element, f"'NewerNoncurrentVersions' for {action}")
+def _parse_newer_versions(element: Element | None, action: str) -> int | None:
+    count = _parse_days(element, f"'NewerNoncurrentVersions' for {action}")
     if count is not None and count > NEWER_VERSIONS_MAX:
         raise S3Error(
             "InvalidArgument", f"'NewerNoncurrentVersions' may be at most {NEWER_VERSIONS_MAX}"
@@ -212,44 +214,44 @@ def _newer(element: Element | None, action: str) -> int | None:
     return count
 
 
-def _abort_days(element: Element) -> int:
+def _parse_abort_days(element: Element) -> int:
     children = _children(element, "DaysAfterInitiation")
     name = "'DaysAfterInitiation' for AbortIncompleteMultipartUpload"
-    days = _days(children.get("DaysAfterInitiation"), name)
+    days = _parse_days(children.get("DaysAfterInitiation"), name)
     if days is None:
         raise xml.malformed()
     return days
 
 
-def _class(element: Element) -> str:
+def _parse_storage_class(element: Element) -> str:
     name = (element.findtext("StorageClass") or "").strip()
     if not name:
         raise xml.malformed()
     return name
 
 
-def _transition(element: Element) -> Transition:
+def _parse_transition(element: Element) -> Transition:
     children = _children(element, "Days Date StorageClass")
     if len(children) != 2:
         raise xml.malformed()
     return Transition(
-        storage_class=_class(element),
-        days=_days(children.get("Days"), "'Days' in Transition", minimum=0),
-        date=_date(children.get("Date")),
+        storage_class=_parse_storage_class(element),
+        days=_parse_days(children.get("Days"), "'Days' in Transition", minimum=0),
+        date=_parse_date(children.get("Date")),
     )
 
 
-def _noncurrent_transition(element: Element) -> Transition:
+def _parse_noncurrent_transition(element: Element) -> Transition:
     children = _children(element, "NoncurrentDays NewerNoncurrentVersions StorageClass")
     action = "NoncurrentVersionTransition"
-    days = _days(children.get("NoncurrentDays"), f"'NoncurrentDays' in {action}", minimum=0)
-    newer = _newer(children.get("NewerNoncurrentVersions"), action)
+    days = _parse_days(children.get("NoncurrentDays"), f"'NoncurrentDays' in {action}", minimum=0)
+    newer = _parse_newer_versions(children.get("NewerNoncurrentVersions"), action)
     if days is None:
         raise xml.malformed()
-    return Transition(storage_class=_class(element), days=days, newer_versions=newer)
+    return Transition(storage_class=_parse_storage_class(element), days=days, newer_versions=newer)
 
 
-def _check(rule: LifecycleRule) -> None:
+def _validate_rule(rule: LifecycleRule) -> None:
     expiration, noncurrent = rule.expiration, rule.noncurrent_expiration
     steps = (*rule.transitions, *rule.noncurrent_transitions)
     if not (expiration or noncurrent or rule.abort_days or steps):
@@ -288,20 +290,20 @@ def _check_transitions(rule: LifecycleRule) -> None:
     if rule.expiration is not None:
         days, date = rule.expiration.days, rule.expiration.date
         if days is not None and any((step.days or 0) >= days for step in rule.transitions):
-            raise _too_early("Days", "Expiration", "Transition")
+            raise _order_error("Days", "Expiration", "Transition")
         if date is not None and any(step.date and step.date >= date for step in rule.transitions):
-            raise _too_early("Date", "Expiration", "Transition")
+            raise _order_error("Date", "Expiration", "Transition")
     old = rule.noncurrent_expiration
     if old is not None and any(
         (step.days or 0) >= (old.days or 0) for step in rule.noncurrent_transitions
     ):
         names = "NoncurrentVersionExpiration", "NoncurrentVersionTransition"
-        raise _too_early("NoncurrentDays", *names)
+        raise _order_error("NoncurrentDays", *names)
     _check_order(rule.transitions)
     _check_order(rule.noncurrent_transitions)
 
 
-def _too_early(element: str, later: str, earlier: str) -> S3Error:
+def _order_error(element: str, later: str, earlier: str) -> S3Error:
     return S3Error(
         "InvalidArgument",
         f"'{element}' in the {later} action must be greater than '{element}' in the {earlier} "
@@ -337,7 +339,7 @@ def _rule_xml(rule: LifecycleRule) -> str:
     if expiration is not None:
         marker = expiration.expired_delete_marker
         expired = None if marker is None else str(marker).lower()
-        days, date = expiration.days, _iso(expiration.date)
+        days, date = expiration.days, _format_date(expiration.date)
         content = xml.tags(Days=days, Date=date, ExpiredObjectDeleteMarker=expired)
         parts.append(xml.element("Expiration", content))
     for step in rule.noncurrent_transitions:
@@ -350,7 +352,7 @@ def _rule_xml(rule: LifecycleRule) -> str:
     return xml.element("Rule", *parts, xml.element("AbortIncompleteMultipartUpload", abort))
 
 
-def _iso(date: datetime | None) -> str | None:
+def _format_date(date: datetime | None) -> str | None:
     return None if date is None else f"{date.date().isoformat()}T00:00:00.000Z"
 
 
@@ -362,33 +364,33 @@ def _filter_xml(rule_filter: LifecycleFilter) -> str:
 
 
 def _transition_xml(name: str, days_name: str, step: Transition) -> str:
-    days = xml.tags(**{days_name: step.days}, Date=_iso(step.date))
+    days = xml.tags(**{days_name: step.days}, Date=_format_date(step.date))
     more = xml.tags(NewerNoncurrentVersions=step.newer_versions, StorageClass=step.storage_class)
     return f"<{name}>{days}{more}</{name}>"
 
 
 def to_json(rules: Iterable[LifecycleRule]) -> list[dict[str, Any]]:
     """Return rules as JSON values, without the fields that are not set."""
-    return [_json_of(rule) for rule in rules]
+    return [_to_json_value(rule) for rule in rules]
 
 
-def _json_of(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     if isinstance(value, datetime):
         return value.isoformat()
     if isinstance(value, tuple):
-        return [_json_of(item) for item in value]
+        return [_to_json_value(item) for item in value]
     names = getattr(type(value), "__slots__", None)
     if names is None:
         return value
     fields = {name: getattr(value, name) for name in names}
-    return {name: _json_of(item) for name, item in fields.items() if item not in (None, ())}
+    return {name: _to_json_value(item) for name, item in fields.items() if item not in (None, ())}
 
 
 def from_json(values: Iterable[Mapping[str, Any]]) -> tuple[LifecycleRule, ...]:
-    return tuple(_rule_from(value) for value in values)
+    return tuple(_rule_from_json(value) for value in values)
 
 
-def _rule_from(value: Mapping[str, Any]) -> LifecycleRule:
+def _rule_from_json(value: Mapping[str, Any]) -> LifecycleRule:
     fields = dict(value)
     if "filter" in fields:
         tags = tuple((str(name), str(text)) for name, text in fields["filter"].get("tags", ()))

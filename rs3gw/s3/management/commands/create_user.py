@@ -53,10 +53,10 @@ class Command(ReportCommand):
             "user_created": is_new,
             "key_created": secret is not None,
         }
-        self.show(result, _lines(result))
+        self.show(result, _report_lines(result))
 
 
-def _lines(result: dict[str, Any]) -> Iterator[str]:
+def _report_lines(result: dict[str, Any]) -> Iterator[str]:
     existed = "   (existed already)"
     yield f"user        {result['user_id']}{'' if result['user_created'] else existed}"
     if result["account_id"] != result["user_id"]:
@@ -71,7 +71,7 @@ def _ensure_user(options: dict[str, Any]) -> tuple[S3User, bool]:
     if options["id"] is not None:
         with suppress(users.NoSuchUser):
             user = users.get_user(options["id"])
-            _check_same(user, options)
+            _check_matches_options(user, options)
             return user, False
     user = users.create_user(
         user_id=options["id"],
@@ -83,7 +83,7 @@ def _ensure_user(options: dict[str, Any]) -> tuple[S3User, bool]:
     return user, True
 
 
-def _check_same(user: S3User, options: dict[str, Any]) -> None:
+def _check_matches_options(user: S3User, options: dict[str, Any]) -> None:
     """Refuse an existing user that differs from the one that was asked for."""
     for option, name, current in (
         ("display_name", "display name", user.display_name),

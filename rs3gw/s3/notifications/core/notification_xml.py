@@ -18,13 +18,13 @@ ARN_CHARS_MAX = 300
 
 def parse_notification(body: bytes, *, region: str, new_id: Callable[[], str]) -> list[Rule]:
     root = xml.parse(body)
-    xml.expect(root, "NotificationConfiguration")
+    xml.expect_root(root, "NotificationConfiguration")
     if root.find("EventBridgeConfiguration") is not None:
         raise S3Error("NotImplemented", "EventBridge is not supported. Use a QueueConfiguration.")
     xml.children(root, " ".join(_ELEMENTS), repeated=_ELEMENTS)
     if len(root) > RULES_MAX:
         raise S3Error("InvalidArgument", f"A bucket has at most {RULES_MAX} notification rules.")
-    rules = [_rule(element, region, new_id) for element in root]
+    rules = [_parse_rule(element, region, new_id) for element in root]
     rule_elements.check_unique(rule.rule_id for rule in rules)
     if any(one.overlaps(other) for one, other in combinations(rules, 2)):
         raise S3Error(
@@ -38,7 +38,7 @@ def parse_notification(body: bytes, *, region: str, new_id: Callable[[], str]) -
     return rules
 
 
-def _rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
+def _parse_rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
     kind = element.tag.removesuffix("Configuration")
     if element.find("InvocationRole") is not None:
         raise S3Error("NotImplemented", "InvocationRole is not supported. Leave it out.")
@@ -51,16 +51,16 @@ def _rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
             raise _invalid(f"Choose one of the events {', '.join(EVENTS)}.", "Event", event)
     arn = rule_elements.text(parts[kind])
     return Rule(
-        rule_id=rule_elements.rule_id(parts.get("Id"), new_id),
+        rule_id=rule_elements.parse_rule_id(parts.get("Id"), new_id),
         element=kind,
         arn=arn,
-        target=_target_in(arn, kind, region),
+        target=_target_from_arn(arn, kind, region),
         events=events,
-        filters=_filters(parts["Filter"]) if "Filter" in parts else {},
+        filters=_parse_filters(parts["Filter"]) if "Filter" in parts else {},
     )
 
 
-def _target_in(arn: str, kind: str, region: str) -> str:
+def _target_from_arn(arn: str, kind: str, region: str) -> str:
     match = _ARN.fullmatch(arn) if len(arn) <= ARN_CHARS_MAX else None
     if match is None or match[2] != _SERVICES[kind]:
         example = f"arn:aws:{_SERVICES[kind]}:{region}::TARGET"
@@ -71,7 +71,7 @@ def _target_in(arn: str, kind: str, region: str) -> str:
     return match[4] if match[1] == "minio" else match[5]
 
 
-def _filters(element: Element) -> dict[str, str]:
+def _parse_filters(element: Element) -> dict[str, str]:
     filters: dict[str, str] = {}
     for key in xml.children(element, "S3Key").values():
         xml.children(key, "FilterRule", repeated=["FilterRule"])

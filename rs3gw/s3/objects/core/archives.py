@@ -41,7 +41,7 @@ class Member:
     chunks: Iterator[bytes]
 
 
-class _Chunks(io.RawIOBase):
+class _ChunkReader(io.RawIOBase):
     """A file that is read once, from pieces."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
@@ -100,7 +100,7 @@ def members(
     """
     count = total_bytes = 0
     with _as_s3_errors():
-        archive = _open(pieces)
+        archive = _open_tar(pieces)
         for item in archive:
             count, total_bytes = count + 1, total_bytes + item.size
             if count > FILES_MAX or total_bytes > bytes_max:
@@ -109,7 +109,7 @@ def members(
                     f"An archive may hold {FILES_MAX} files and {bytes_max} bytes, unpacked. "
                     "Split it into several archives.",
                 )
-            key = _key(item.name, prefix)
+            key = _member_key(item.name, prefix)
             if item.isdir():
                 key = f"{key}/" if key else ""
                 if not key or not with_directories:
@@ -120,7 +120,7 @@ def members(
                     f"{item.name[:200]!a} is not a regular file. Pack files and directories only.",
                 )
             check_key(key)
-            yield Member(key, item.size, _read(archive, item))
+            yield Member(key, item.size, _read_member(archive, item))
 
 
 @contextlib.contextmanager
@@ -137,14 +137,14 @@ def _as_s3_errors() -> Iterator[None]:
         ) from None
 
 
-def _open(pieces: Iterator[bytes]) -> tarfile.TarFile:
-    file = io.BufferedReader(_Chunks(pieces), PIECE_BYTES)
+def _open_tar(pieces: Iterator[bytes]) -> tarfile.TarFile:
+    file = io.BufferedReader(_ChunkReader(pieces), PIECE_BYTES)
     unpack = _DECOMPRESSORS.get(file.peek(2)[:2])
     unpacked = file if unpack is None else unpack(file)
     return tarfile.open(fileobj=cast(IO[bytes], _ForwardFile(unpacked)), mode="r:")
 
 
-def _key(name: str, prefix: str) -> str:
+def _member_key(name: str, prefix: str) -> str:
     """Return the key of a file; "" for the packed directory itself."""
     while name.startswith(("/", "./")):
         name = name.removeprefix(".").removeprefix("/")
@@ -153,7 +153,7 @@ def _key(name: str, prefix: str) -> str:
     return f"{prefix.strip('/')}/{name}" if prefix.strip("/") else name
 
 
-def _read(archive: tarfile.TarFile, item: tarfile.TarInfo) -> Iterator[bytes]:
+def _read_member(archive: tarfile.TarFile, item: tarfile.TarInfo) -> Iterator[bytes]:
     with _as_s3_errors():
         file = archive.extractfile(item)
         left = item.size

@@ -54,12 +54,12 @@ def boundary_of(content_type: str) -> bytes:
 
 def read_form(read: Read, boundary: bytes) -> Form:
     """Read a form up to the beginning of its file; `read` returns b"" at the end of the body."""
-    source = _Source(read, boundary)
+    source = _MultipartReader(read, boundary)
     source.skip_preamble()
     form = Form()
     size_bytes = 0
-    while source.begins_part():
-        parameters = _parameters(source.head())
+    while source.has_next_part():
+        parameters = _disposition_parameters(source.head())
         name = _field_name(parameters)
         if name == "file":
             form.has_file = True
@@ -71,7 +71,7 @@ def read_form(read: Read, boundary: bytes) -> Form:
         size_bytes += 0 if name == "policy" else len(value) + len(name)
         if size_bytes > FIELDS_BYTES_MAX or len(form.fields) >= FIELDS_MAX:
             raise _fields_too_large()
-        form.fields.setdefault(name, _text(value))
+        form.fields.setdefault(name, _decode_utf8(value))
     return form
 
 
@@ -88,14 +88,14 @@ def _malformed(reason: str) -> S3Error:
     )
 
 
-def _text(value: bytes) -> str:
+def _decode_utf8(value: bytes) -> str:
     try:
         return value.decode("utf-8")
     except UnicodeDecodeError:
         raise _malformed("a field is not UTF-8") from None
 
 
-def _parameters(head: str) -> dict[str, str]:
+def _disposition_parameters(head: str) -> dict[str, str]:
     """Return the raw parameters of a part's Content-Disposition by lower-case name."""
     for line in head.split("\r\n"):
         if line.lower().startswith("content-disposition:"):
@@ -123,7 +123,7 @@ def _filename(parameters: Mapping[str, str]) -> str:
     return name.replace("\\", "/").rpartition("/")[2]
 
 
-class _Source:
+class _MultipartReader:
     """Reads the parts of a multipart body from a buffered stream."""
 
     def __init__(self, read: Read, boundary: bytes) -> None:
@@ -146,7 +146,7 @@ class _Source:
             if size_bytes > FIELDS_BYTES_MAX:
                 raise _malformed("it does not begin with its boundary")
 
-    def begins_part(self) -> bool:
+    def has_next_part(self) -> bool:
         """Return whether another part follows the last boundary."""
         while len(self._buffer) < 2:
             self._fill()
@@ -167,7 +167,7 @@ class _Source:
         self._buffer = b"\r\n" + self._buffer
         end = self._find(b"\r\n\r\n", HEADER_BYTES_MAX)
         head, self._buffer = self._buffer[2:end], self._buffer[end + 4 :]
-        return _text(head)
+        return _decode_utf8(head)
 
     def value(self, limit_bytes: int) -> bytes:
         """Return the content of a small part."""
@@ -192,7 +192,7 @@ class _Source:
                 if piece:
                     yield piece
                 return
-            elif self._is_undecided(position):
+            elif self._needs_more_input(position):
                 cut = position
             else:
                 start = position + 1
@@ -206,7 +206,7 @@ class _Source:
     def _is_boundary_at(self, position: int) -> bool:
         return bool(_DELIMITER_END.match(self._buffer, position + len(self._delimiter)))
 
-    def _is_undecided(self, position: int) -> bool:
+    def _needs_more_input(self, position: int) -> bool:
         """Return whether more bytes are needed to tell whether this is a boundary."""
         tail = self._buffer[position + len(self._delimiter) :][: PADDING_BYTES_MAX + 2]
         return tail in (b"", b"-") or (

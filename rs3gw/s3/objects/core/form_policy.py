@@ -11,11 +11,16 @@ from typing import Any
 from rs3gw.s3.core.errors import S3Error
 
 # Fields that need no condition in the policy.
-_FREE = frozenset({"awsaccesskeyid", "signature", "x-amz-signature", "policy", "file"})
-_LITERAL = _FREE | {"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token"}
+_EXEMPT_FIELDS = frozenset({"awsaccesskeyid", "signature", "x-amz-signature", "policy", "file"})
+_LITERAL = _EXEMPT_FIELDS | {
+    "x-amz-algorithm",
+    "x-amz-credential",
+    "x-amz-date",
+    "x-amz-security-token",
+}
 FILENAME = "${filename}"
 # A checksum can only make the upload stricter.
-_FREE_PREFIXES = ("x-ignore-", "x-amz-checksum-")
+_EXEMPT_PREFIXES = ("x-ignore-", "x-amz-checksum-")
 _SIZE_RANGE = "content-length-range"
 CONDITIONS_MAX = 200
 _DATE = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)?", re.ASCII)
@@ -63,9 +68,9 @@ class PostPolicy:
                 raise _denied(
                     f'Policy Condition failed: ["{kind}", "${condition.name}", "{condition.value}"]'
                 )
-        covered = {condition.name for condition in self.conditions} | _FREE
+        covered = {condition.name for condition in self.conditions} | _EXEMPT_FIELDS
         extra = [
-            name for name in fields if name not in covered and not name.startswith(_FREE_PREFIXES)
+            name for name in fields if name not in covered and not name.startswith(_EXEMPT_PREFIXES)
         ]
         if extra:
             raise _denied(f"Extra input fields: {', '.join(sorted(extra))}")
@@ -115,7 +120,7 @@ def parse_post_policy(encoded: str) -> PostPolicy:
         raise _invalid("it is not an object.")
     if "expiration" not in document:
         raise _invalid("Policy missing expiration.")
-    expires_at = _date(document["expiration"])
+    expires_at = _parse_expiration(document["expiration"])
     conditions = document.get("conditions")
     if conditions is None:
         raise _invalid("Policy missing conditions.")
@@ -125,14 +130,14 @@ def parse_post_policy(encoded: str) -> PostPolicy:
     sizes: list[tuple[int, int]] = []
     for condition in conditions:
         if isinstance(condition, list) and condition and str(condition[0]).lower() == _SIZE_RANGE:
-            sizes.append(_range(condition))
+            sizes.append(_parse_size_range(condition))
         else:
-            field_conditions += _condition(condition)
+            field_conditions += _parse_condition(condition)
     size_range = (max(s[0] for s in sizes), min(s[1] for s in sizes)) if sizes else None
     return PostPolicy(expires_at, tuple(field_conditions), size_range)
 
 
-def _date(value: Any) -> datetime:
+def _parse_expiration(value: Any) -> datetime:
     if not isinstance(value, str) or not _DATE.fullmatch(value):
         raise _invalid("Invalid 'expiration' value.")
     try:
@@ -142,7 +147,7 @@ def _date(value: Any) -> datetime:
     return date if date.tzinfo else date.replace(tzinfo=UTC)
 
 
-def _range(condition: list[Any]) -> tuple[int, int]:
+def _parse_size_range(condition: list[Any]) -> tuple[int, int]:
     sizes = condition[1:]
     is_number = [not isinstance(s, bool) and _NUMBER.fullmatch(str(s)) for s in sizes]
     if len(sizes) != 2 or not all(is_number):
@@ -150,7 +155,7 @@ def _range(condition: list[Any]) -> tuple[int, int]:
     return int(sizes[0]), int(sizes[1])
 
 
-def _condition(condition: Any) -> list[FieldCondition]:
+def _parse_condition(condition: Any) -> list[FieldCondition]:
     if isinstance(condition, dict):
         if not condition:
             raise _invalid("a condition is empty.")

@@ -17,7 +17,7 @@ COMPOSITE = "COMPOSITE"
 PREFIX = "x-amz-checksum-"
 
 
-def requested(headers: Mapping[str, str]) -> tuple[str, str]:
+def requested_checksum(headers: Mapping[str, str]) -> tuple[str, str]:
     """Return algorithm and type that a CreateMultipartUpload asks for; "" and "" for none."""
     algorithm = headers.get("x-amz-checksum-algorithm", "").lower()
     kind = headers.get("x-amz-checksum-type", "").upper()
@@ -84,7 +84,7 @@ def check_parts(
                 )
 
 
-def of_whole(
+def object_checksum(
     algorithm: str, kind: str, parts: Sequence[PartInfo], headers: Mapping[str, str]
 ) -> tuple[Mapping[str, str], str]:
     """Return the checksum of a complete object by algorithm, and its type.
@@ -95,13 +95,13 @@ def of_whole(
     declared_kind = headers.get("x-amz-checksum-type", "").upper()
     if declared_kind and kind and declared_kind != kind:
         raise S3Error("InvalidRequest", f"The upload was created with checksum type {kind}.")
-    whole = _combined(algorithm, kind, parts)
+    whole = _combine_checksums(algorithm, kind, parts)
     for name in checksums.ALGORITHMS:
         if (declared := headers.get(f"{PREFIX}{name}")) is None:
             continue
-        _check_form(name, declared)
+        _check_format(name, declared)
         if name == algorithm and whole:
-            _compare(name, declared, [whole])
+            _verify_checksum(name, declared, [whole])
         elif not algorithm and name in checksums.FIRST_ALGORITHMS:
             _check_unannounced(name, declared, parts)
         else:
@@ -113,7 +113,7 @@ def of_whole(
     return ({algorithm: whole}, kind) if whole else ({}, "")
 
 
-def _combined(algorithm: str, kind: str, parts: Sequence[PartInfo]) -> str:
+def _combine_checksums(algorithm: str, kind: str, parts: Sequence[PartInfo]) -> str:
     """Return the checksum of an object; "" if one of its parts has none."""
     values = [part.checksums.get(algorithm, "") for part in parts]
     if not algorithm or not all(values):
@@ -131,21 +131,23 @@ def _check_unannounced(algorithm: str, declared: str, parts: Sequence[PartInfo])
     Amazon demands an announcement only for its newer algorithms. The type is unknown, and the SHA
     of a full object cannot be computed from those of its parts.
     """
-    composite = _combined(algorithm, COMPOSITE, parts)
+    composite = _combine_checksums(algorithm, COMPOSITE, parts)
     if composite and "-" in declared:
-        _compare(algorithm, declared, [composite])
+        _verify_checksum(algorithm, declared, [composite])
     elif composite and algorithm in checksums.CRC_ALGORITHMS:
-        _compare(algorithm, declared, [composite, _combined(algorithm, FULL_OBJECT, parts)])
+        _verify_checksum(
+            algorithm, declared, [composite, _combine_checksums(algorithm, FULL_OBJECT, parts)]
+        )
 
 
-def _compare(algorithm: str, declared: str, candidates: Sequence[str]) -> None:
+def _verify_checksum(algorithm: str, declared: str, candidates: Sequence[str]) -> None:
     if not any(declared in (whole, whole.partition("-")[0]) for whole in candidates):
         raise S3Error(
             "BadDigest", f"The {algorithm.upper()} you specified did not match what we received."
         )
 
 
-def _check_form(algorithm: str, declared: str) -> None:
+def _check_format(algorithm: str, declared: str) -> None:
     """Refuse a malformed checksum of a whole object: a digest, maybe with the number of parts."""
     digest, dash, count = declared.partition("-")
     is_counted = not dash or (count.isascii() and count.isdigit())

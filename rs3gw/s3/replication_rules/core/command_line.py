@@ -21,7 +21,7 @@ def put_command(bucket: str, role: str, rules: Iterable[DocumentRule], *, node: 
     Args:
         node: Address of the node, or a shell variable.
     """
-    value = _value(xml.parse(replication_xml(role, rules)))
+    value = _to_cli_json(xml.parse(replication_xml(role, rules)))
     text = shlex.quote(json.dumps(value, ensure_ascii=False, indent=2))
     return (
         f'aws s3api put-bucket-replication --endpoint-url "{node}" \\\n'
@@ -29,7 +29,7 @@ def put_command(bucket: str, role: str, rules: Iterable[DocumentRule], *, node: 
     )
 
 
-def _value(element: Element) -> Any:
+def _to_cli_json(element: Element) -> Any:
     """Return an element as JSON for the command line, where lists have plural names."""
     if not len(element):
         text = element.text or ""
@@ -37,9 +37,9 @@ def _value(element: Element) -> Any:
     fields: dict[str, Any] = {}
     for child in element:
         if child.tag == "Rule" or (child.tag == "Tag" and element.tag == "And"):
-            fields.setdefault(f"{child.tag}s", []).append(_value(child))
+            fields.setdefault(f"{child.tag}s", []).append(_to_cli_json(child))
         else:
-            fields[child.tag] = _value(child)
+            fields[child.tag] = _to_cli_json(child)
     return fields
 
 

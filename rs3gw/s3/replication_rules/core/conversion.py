@@ -11,7 +11,11 @@ from typing import Any
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
-from rs3gw.s3.replication_rules.core.replication_xml import DocumentFilter, DocumentRule, Switch
+from rs3gw.s3.replication_rules.core.replication_xml import (
+    DocumentFilter,
+    DocumentRule,
+    StatusElement,
+)
 
 MINUTE_SECONDS = 60
 _ALL = ReplicationFilter()
@@ -37,7 +41,7 @@ def options_of(document: DocumentRule) -> dict[str, Any]:
         "delete_markers": document.filter is None or bool(document.delete_markers),
         "replica_changes": bool(document.replica_changes),
         "storage_class": document.storage_class,
-        "rpo_seconds": _target_seconds(document),
+        "rpo_seconds": _rpo_seconds(document),
     }
 
 
@@ -53,7 +57,7 @@ def _native_filter(document: DocumentRule) -> ReplicationFilter:
     return ReplicationFilter.and_([ReplicationFilter.prefix(rule_filter.prefix), tags])
 
 
-def _target_seconds(document: DocumentRule) -> int:
+def _rpo_seconds(document: DocumentRule) -> int:
     for switch in (document.time, document.metrics):
         if switch is not None and switch.is_enabled and switch.minutes:
             return switch.minutes * MINUTE_SECONDS
@@ -64,7 +68,7 @@ def to_document(rule: Rule, *, rule_id: str = "") -> DocumentRule:
     """Return the nearest document for a rule; its ID is its name unless another is given."""
     prefix, tags = _prefix_and_tags(rule.filter)
     minutes = -(-rule.rpo_seconds // MINUTE_SECONDS)
-    target = Switch(is_enabled=True, minutes=minutes) if minutes else None
+    target = StatusElement(is_enabled=True, minutes=minutes) if minutes else None
     return DocumentRule(
         rule_id=rule_id or rule.name,
         is_enabled=rule.is_enabled,
@@ -88,7 +92,7 @@ def to_document(rule: Rule, *, rule_id: str = "") -> DocumentRule:
 def _prefix_and_tags(rule_filter: ReplicationFilter) -> tuple[str, tuple[tuple[str, str], ...]]:
     """Return prefix and tags; only the prefix if the filter has more, or contradicts itself."""
     prefix = rule_filter.fixed_prefix()
-    leaves = list(_leaves(rule_filter))
+    leaves = list(_flatten_filter(rule_filter))
     tags = {pair for leaf in leaves for pair in leaf.required_tags}
     is_possible = all(prefix.startswith(leaf.key_prefix) for leaf in leaves)
     is_possible &= len(dict(tags)) == len(tags)
@@ -98,11 +102,11 @@ def _prefix_and_tags(rule_filter: ReplicationFilter) -> tuple[str, tuple[tuple[s
     return prefix, tuple(sorted(tags)) if is_possible and is_all else ()
 
 
-def _leaves(rule_filter: ReplicationFilter) -> Iterator[ReplicationFilter]:
+def _flatten_filter(rule_filter: ReplicationFilter) -> Iterator[ReplicationFilter]:
     """Yield a filter and all filters inside it; each of them must match."""
     yield rule_filter
     for part in rule_filter.parts:
-        yield from _leaves(part)
+        yield from _flatten_filter(part)
 
 
 def documents_of(rules: Iterable[Rule], stored: Mapping[str, DocumentRule]) -> list[DocumentRule]:
@@ -113,7 +117,7 @@ def documents_of(rules: Iterable[Rule], stored: Mapping[str, DocumentRule]) -> l
     documents = [_updated_document(rule, usable.get(name)) for name, rule in named.items()]
     if all(document.filter is None for document in documents):
         return documents
-    return [_in_version_2(document) for document in documents]
+    return [_to_schema_v2(document) for document in documents]
 
 
 def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
@@ -132,10 +136,10 @@ def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
     document = replace(stored, **changed)
     # A rule with one element of version 2 must have all of them.
     has_more = document.priority is not None or document.delete_markers is not None
-    return _in_version_2(document, plain) if document.filter or has_more else document
+    return _to_schema_v2(document, plain) if document.filter or has_more else document
 
 
-def _in_version_2(document: DocumentRule, plain: DocumentRule | None = None) -> DocumentRule:
+def _to_schema_v2(document: DocumentRule, plain: DocumentRule | None = None) -> DocumentRule:
     """Return a rule in version 2 of S3's schema, which has priorities and a Filter."""
     options = options_of(document)
     priority = options["priority"] if plain is None else plain.priority
@@ -151,7 +155,7 @@ def _in_version_2(document: DocumentRule, plain: DocumentRule | None = None) -> 
     )
 
 
-def merged(rule: Rule, before: DocumentRule, put: DocumentRule) -> Rule:
+def merge_document(rule: Rule, before: DocumentRule, put: DocumentRule) -> Rule:
     """Return a rule after a client put a document for it; its destination is not changed.
 
     Args:

@@ -23,7 +23,7 @@ class DocumentFilter:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Switch:
+class StatusElement:
     """An element with a Status, and for some with Minutes."""
 
     is_enabled: bool
@@ -54,8 +54,8 @@ class DocumentRule:
     account: str = ""
     owns_replicas: bool = False
     storage_class: str = ""
-    time: Switch | None = None
-    metrics: Switch | None = None
+    time: StatusElement | None = None
+    metrics: StatusElement | None = None
 
 
 ROLE_CHARS_MAX = 2048
@@ -72,17 +72,17 @@ def parse_replication(
 ) -> tuple[str, tuple[DocumentRule, ...]]:
     """Return Role and rules of a ReplicationConfiguration; `new_id` names rules without an ID."""
     root = xml.parse(body)
-    xml.expect(root, "ReplicationConfiguration")
+    xml.expect_root(root, "ReplicationConfiguration")
     children = xml.children(root, "Role Rule", repeated=("Rule",))
     role = children["Role"].text or "" if "Role" in children else None
     if role is None or len(role) > ROLE_CHARS_MAX:
         raise xml.malformed()
-    rules = tuple(_rule(element, new_id) for element in rule_elements.rules(root))
-    _check_together(rules)
+    rules = tuple(_parse_rule(element, new_id) for element in rule_elements.rule_children(root))
+    _check_rule_set(rules)
     return role, rules
 
 
-def _check_together(rules: tuple[DocumentRule, ...]) -> None:
+def _check_rule_set(rules: tuple[DocumentRule, ...]) -> None:
     rule_elements.check_unique(rule.rule_id for rule in rules)
     version_1 = [rule for rule in rules if rule.filter is None]
     if not version_1:
@@ -104,31 +104,31 @@ def _check_together(rules: tuple[DocumentRule, ...]) -> None:
             )
 
 
-def _rule(element: Element, new_id: Callable[[], str]) -> DocumentRule:
+def _parse_rule(element: Element, new_id: Callable[[], str]) -> DocumentRule:
     children = xml.children(
         element,
         "ID Priority Prefix Filter Status SourceSelectionCriteria ExistingObjectReplication "
         "Destination DeleteMarkerReplication",
     )
-    rule_id = rule_elements.rule_id(children.get("ID"), new_id)
+    rule_id = rule_elements.parse_rule_id(children.get("ID"), new_id)
     if ("Prefix" in children) == ("Filter" in children) or "Destination" not in children:
         raise xml.malformed()
-    rule_filter = _filter(children["Filter"]) if "Filter" in children else None
-    markers = _status_within(children.get("DeleteMarkerReplication"))
-    priority = _number(children.get("Priority"), PRIORITY_MAX)
+    rule_filter = _parse_filter(children["Filter"]) if "Filter" in children else None
+    markers = _parse_status(children.get("DeleteMarkerReplication"))
+    priority = _parse_number(children.get("Priority"), PRIORITY_MAX)
     _check_version(rule_filter, priority, markers)
-    criteria = _criteria(children.get("SourceSelectionCriteria"))
+    criteria = _parse_criteria(children.get("SourceSelectionCriteria"))
     return DocumentRule(
         rule_id=rule_id,
         is_enabled=rule_elements.is_enabled(children.get("Status")),
         priority=priority,
-        prefix=rule_elements.prefix(children.get("Prefix")),
+        prefix=rule_elements.parse_prefix(children.get("Prefix")),
         filter=rule_filter,
         delete_markers=markers,
-        existing_objects=_status_within(children.get("ExistingObjectReplication")),
+        existing_objects=_parse_status(children.get("ExistingObjectReplication")),
         kms_objects=criteria["SseKmsEncryptedObjects"],
         replica_changes=criteria["ReplicaModifications"],
-        **_destination(children["Destination"]),
+        **_parse_destination(children["Destination"]),
     )
 
 
@@ -154,13 +154,13 @@ def _check_version(
         )
 
 
-def _status_within(element: Element | None) -> bool | None:
+def _parse_status(element: Element | None) -> bool | None:
     if element is None:
         return None
     return rule_elements.is_enabled(xml.children(element, "Status").get("Status"))
 
 
-def _number(element: Element | None, maximum: int) -> int | None:
+def _parse_number(element: Element | None, maximum: int) -> int | None:
     if element is None:
         return None
     text = rule_elements.text(element)
@@ -169,25 +169,25 @@ def _number(element: Element | None, maximum: int) -> int | None:
     return int(text)
 
 
-def _filter(element: Element) -> DocumentFilter:
+def _parse_filter(element: Element) -> DocumentFilter:
     children = xml.children(element, "Prefix Tag And")
     if len(children) > 1:
         raise xml.malformed()
     is_and = "And" in children
     inner = children.get("And", element)
     named = xml.children(inner, "Prefix Tag", repeated=("Tag",) if is_and else ())
-    tags = rule_elements.tags(inner)
+    tags = rule_elements.parse_tags(inner)
     return DocumentFilter(
-        prefix=rule_elements.prefix(named.get("Prefix")),
+        prefix=rule_elements.parse_prefix(named.get("Prefix")),
         tags=tuple(xml.check_tags(tags, tags_max=len(tags)).items()),
         is_and=is_and,
     )
 
 
-def _criteria(element: Element | None) -> dict[str, bool | None]:
+def _parse_criteria(element: Element | None) -> dict[str, bool | None]:
     names = "SseKmsEncryptedObjects ReplicaModifications"
     children = {} if element is None else xml.children(element, names)
-    statuses = {name: _status_within(children.get(name)) for name in names.split()}
+    statuses = {name: _parse_status(children.get(name)) for name in names.split()}
     if statuses["SseKmsEncryptedObjects"]:
         raise S3Error(
             "NotImplemented", "SseKmsEncryptedObjects is not supported: there is no key service."
@@ -195,7 +195,7 @@ def _criteria(element: Element | None) -> dict[str, bool | None]:
     return statuses
 
 
-def _destination(element: Element) -> dict[str, Any]:
+def _parse_destination(element: Element) -> dict[str, Any]:
     children = xml.children(
         element,
         "Bucket Account StorageClass AccessControlTranslation EncryptionConfiguration "
@@ -211,8 +211,8 @@ def _destination(element: Element) -> dict[str, Any]:
         raise S3Error(
             "NotImplemented", "EncryptionConfiguration is not supported: there is no key service."
         )
-    time = _switch(children.get("ReplicationTime"), "Time")
-    metrics = _switch(children.get("Metrics"), "EventThreshold")
+    time = _parse_status_element(children.get("ReplicationTime"), "Time")
+    metrics = _parse_status_element(children.get("Metrics"), "EventThreshold")
     if time is not None and time.is_enabled and not (metrics and metrics.is_enabled):
         raise S3Error("InvalidRequest", "Metrics must be enabled when ReplicationTime is enabled.")
     return {
@@ -234,20 +234,20 @@ def _owns_replicas(element: Element | None) -> bool:
     return True
 
 
-def _switch(element: Element | None, limit_name: str) -> Switch | None:
+def _parse_status_element(element: Element | None, limit_name: str) -> StatusElement | None:
     if element is None:
         return None
     children = xml.children(element, f"Status {limit_name}")
     minutes = None
     if limit_name in children:
         inner = xml.children(children[limit_name], "Minutes")
-        minutes = _number(inner.get("Minutes"), MINUTES_MAX)
+        minutes = _parse_number(inner.get("Minutes"), MINUTES_MAX)
         if not minutes:
             raise xml.malformed()
     is_enabled = rule_elements.is_enabled(children.get("Status"))
     if is_enabled and minutes is None and limit_name == "Time":
         raise xml.malformed()
-    return Switch(is_enabled=is_enabled, minutes=minutes)
+    return StatusElement(is_enabled=is_enabled, minutes=minutes)
 
 
 _FIELDS = frozenset(field.name for field in fields(DocumentRule))
@@ -265,12 +265,12 @@ def _rule_xml(rule: DocumentRule) -> str:
         xml.tag("Status", xml.status_text(rule.is_enabled)),
         xml.element(
             "SourceSelectionCriteria",
-            xml.status("SseKmsEncryptedObjects", rule.kms_objects),
-            xml.status("ReplicaModifications", rule.replica_changes),
+            xml.status_element("SseKmsEncryptedObjects", rule.kms_objects),
+            xml.status_element("ReplicaModifications", rule.replica_changes),
         ),
-        xml.status("ExistingObjectReplication", rule.existing_objects),
+        xml.status_element("ExistingObjectReplication", rule.existing_objects),
         _destination_xml(rule),
-        xml.status("DeleteMarkerReplication", rule.delete_markers),
+        xml.status_element("DeleteMarkerReplication", rule.delete_markers),
     )
 
 
@@ -292,7 +292,7 @@ def _destination_xml(rule: DocumentRule) -> str:
     )
 
 
-def _limit_xml(name: str, limit_name: str, switch: Switch | None) -> str:
+def _limit_xml(name: str, limit_name: str, switch: StatusElement | None) -> str:
     if switch is None:
         return ""
     limit = xml.element(limit_name, xml.tags(Minutes=switch.minutes))
@@ -309,10 +309,10 @@ def to_json(rules: Mapping[str, DocumentRule]) -> dict[str, dict[str, Any]]:
 
 def from_json(values: Mapping[str, Mapping[str, Any]]) -> dict[str, DocumentRule]:
     """Read the JSON of `to_json`; fields of later releases are ignored."""
-    return {name: _rule_from(value) for name, value in values.items()}
+    return {name: _rule_from_json(value) for name, value in values.items()}
 
 
-def _rule_from(value: Mapping[str, Any]) -> DocumentRule:
+def _rule_from_json(value: Mapping[str, Any]) -> DocumentRule:
     known = {name: content for name, content in value.items() if name in _FIELDS}
     if "filter" in known:
         rule_filter = known["filter"]
@@ -322,5 +322,5 @@ def _rule_from(value: Mapping[str, Any]) -> DocumentRule:
         )
     for name in ("time", "metrics"):
         if name in known:
-            known[name] = Switch(**known[name])
+            known[name] = StatusElement(**known[name])
     return DocumentRule(**known)

@@ -9,7 +9,7 @@ from replication.core.rules import Rule
 from replication.regions.grants.core import is_made_through_s3
 from replication.regions.transforms.core.event_rewriting import check_rule
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.replication_rules.core.conversion import documents_of, merged, options_of
+from rs3gw.s3.replication_rules.core.conversion import documents_of, merge_document, options_of
 from rs3gw.s3.replication_rules.core.replication_xml import DocumentRule
 
 RULE_NAME_CHARS_MAX = 63
@@ -74,7 +74,9 @@ def plan_put(
     put: dict[str, DocumentRule] = {}
     for document in documents:
         new_name = rule_name(bucket, document.rule_id, used)
-        rule = _rule_of(bucket, new_name, document, before.get(document.rule_id), destinations)
+        rule = _rule_from_document(
+            bucket, new_name, document, before.get(document.rule_id), destinations
+        )
         used.add(rule.name)
         wanted[rule.name] = rule
         put[rule.name] = document
@@ -111,7 +113,7 @@ def rule_name(bucket: str, rule_id: str, taken: Collection[str] = ()) -> str:
             return name
 
 
-def _rule_of(
+def _rule_from_document(
     bucket: str,
     new_name: str,
     document: DocumentRule,
@@ -119,7 +121,7 @@ def _rule_of(
     destinations: Destinations,
 ) -> Rule:
     """Return the rule for a document; `before` is the rule with its ID, and how that was shown."""
-    region = _region(document, before[0] if before else None, destinations)
+    region = _resolve_region(document, before[0] if before else None, destinations)
     if before is None or _replaces_admins_rule(before[0], region, document, destinations):
         # Like S3, it does not replicate deletes of single versions.
         rule = Rule(
@@ -130,7 +132,7 @@ def _rule_of(
             **options_of(document),
         )
     else:
-        rule = replace(merged(*before, document), region=region)
+        rule = replace(merge_document(*before, document), region=region)
     is_same = document.bucket == rule.target_bucket
     return rule if is_same else replace(rule, destination_bucket=document.bucket)
 
@@ -146,7 +148,7 @@ def _replaces_admins_rule(
     return is_moved and bool(destinations.refusal) and not is_made_through_s3(former.name)
 
 
-def _region(document: DocumentRule, former: Rule | None, destinations: Destinations) -> str:
+def _resolve_region(document: DocumentRule, former: Rule | None, destinations: Destinations) -> str:
     is_kept = former is not None and former.target_bucket == document.bucket
     if former is not None and is_kept and document.region in ("", former.region):
         return former.region
@@ -160,7 +162,7 @@ def _region(document: DocumentRule, former: Rule | None, destinations: Destinati
     raise S3Error(
         "InvalidRequest",
         "Name the region in the ARN of the destination, as in "
-        f"arn:aws:s3:REGION::{document.bucket}. Known: {_listed(destinations)}.",
+        f"arn:aws:s3:REGION::{document.bucket}. Known: {_format_regions(destinations)}.",
     )
 
 
@@ -172,11 +174,11 @@ def _require_usable(region: str, destinations: Destinations) -> None:
     raise S3Error(
         "InvalidRequest",
         f"The region {region} of the destination is not known here. "
-        f"Known: {_listed(destinations)}.",
+        f"Known: {_format_regions(destinations)}.",
     )
 
 
-def _listed(destinations: Destinations) -> str:
+def _format_regions(destinations: Destinations) -> str:
     return ", ".join(sorted(destinations.regions)) or "none"
 
 

@@ -15,11 +15,11 @@ DURATION_SECONDS_MIN = 900
 DURATION_SECONDS = 3600
 POLICY_CHARS_MAX = 2048
 _POLICY_ARNS = tuple(f"PolicyArns.member.{number}.arn" for number in range(1, 11))
-_OF_ROLE = {"DurationSeconds", "Policy", "RoleArn", "RoleSessionName", *_POLICY_ARNS}
+_ROLE_PARAMETERS = {"DurationSeconds", "Policy", "RoleArn", "RoleSessionName", *_POLICY_ARNS}
 PARAMETERS = {
     # As at AWS, ExternalId has no effect on a role that does not ask for one.
-    "AssumeRole": _OF_ROLE | {"ExternalId"},
-    "AssumeRoleWithWebIdentity": _OF_ROLE | {"WebIdentityToken", "WebIdentityAccessToken"},
+    "AssumeRole": _ROLE_PARAMETERS | {"ExternalId"},
+    "AssumeRoleWithWebIdentity": _ROLE_PARAMETERS | {"WebIdentityToken", "WebIdentityAccessToken"},
     "GetCallerIdentity": set[str](),
     "GetSessionToken": {"DurationSeconds"},
 }
@@ -70,7 +70,7 @@ def action_of(given: Mapping[str, str]) -> str:
     return action
 
 
-def session_request(given: Mapping[str, str], *, seconds_max: int) -> SessionRequest:
+def parse_session_request(given: Mapping[str, str], *, seconds_max: int) -> SessionRequest:
     seconds = given.get("DurationSeconds", str(min(DURATION_SECONDS, seconds_max)))
     is_number = re.fullmatch("[0-9]{1,9}", seconds)
     if not is_number or not DURATION_SECONDS_MIN <= int(seconds) <= seconds_max:
@@ -101,7 +101,7 @@ def _invalid(message: str) -> StsError:
     return StsError("ValidationError", message)
 
 
-def answer_xml(action: str, result: str, request_id: str) -> bytes:
+def response_xml(action: str, result: str, request_id: str) -> bytes:
     metadata = xml.element("ResponseMetadata", xml.tag("RequestId", request_id))
     return _document(f"{action}Response", xml.element(f"{action}Result", result) + metadata)
 

@@ -31,7 +31,7 @@ def parse(name: str) -> Copy | None:
     return Copy(match[1], int(match[2]), int(match[3]), int(match[4]))
 
 
-class Use(StrEnum):
+class CopyUsage(StrEnum):
     """Whether one node needs a copy.
 
     With `ON_MY_DISK` and `ON_OTHER_DISKS`, an object that was not moved has the same bytes. With
@@ -46,6 +46,10 @@ class Use(StrEnum):
 
 
 def may_delete(uses: Collection[str]) -> bool:
-    """Return whether a copy may be deleted, given the `Use` that each node reports."""
-    others = set(uses) - {Use.UNUSED}
-    return others in (set(), {Use.ON_MY_DISK}, {Use.ON_MY_DISK, Use.ON_OTHER_DISKS})
+    """Return whether a copy may be deleted, given the `CopyUsage` that each node reports."""
+    others = set(uses) - {CopyUsage.UNUSED}
+    return others in (
+        set(),
+        {CopyUsage.ON_MY_DISK},
+        {CopyUsage.ON_MY_DISK, CopyUsage.ON_OTHER_DISKS},
+    )

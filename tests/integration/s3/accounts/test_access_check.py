@@ -33,7 +33,9 @@ def client_of(owner, **more):
 
 
 def explained(action="s3:GetObject", **more):
-    return access_check.check(Attempt(action=action, **{"bucket": "photos", "key": "cat", **more}))
+    return access_check.explain_attempt(
+        Attempt(action=action, **{"bucket": "photos", "key": "cat", **more})
+    )
 
 
 @pytest.fixture

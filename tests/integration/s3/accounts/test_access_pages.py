@@ -44,7 +44,7 @@ def test_rotated_key_is_accepted_until_its_overlap_expires(console):
     assert new.access_key_id in page.content.decode() and new.name == "laptop"
     assert timedelta(hours=23) < old.ends_at - clock.utcnow() <= timedelta(days=1)
     assert "Ends in" in console.get(at("access-user", user="root")).content.decode()
-    access_keys.end_access_key(old, clock.utcnow() - HOUR)
+    access_keys.set_access_key_expiry(old, clock.utcnow() - HOUR)
     old.refresh_from_db()
     assert set(access_keys.usable_keys()) == {new}
     with pytest.raises(access_keys.AccessKeyError, match="is not in use"):
@@ -66,8 +66,8 @@ def test_key_is_rotated_and_revoked_by_rest(console):
 def test_last_use_of_key_is_shared_with_every_node(node):
     key, _ = access_keys.create_access_key()
     process_state.reset()
-    last_use.note(key.access_key_id)
-    told = last_use.for_gossip()
+    last_use.record_use(key.access_key_id)
+    told = last_use.gossip_section()
     assert list(told) == [key.access_key_id]
     AccessKey.objects.update(last_used_at=None)
     future = clock.now_ms() + 3_600_000

@@ -55,7 +55,7 @@ def test_account_and_its_user_are_created(console):
     add(console, user_id="bob", account="alice")
 
     assert answer.status_code == 302
-    assert cached_users.user("alice").email == "alice@example.com"
+    assert cached_users.find_user("alice").email == "alice@example.com"
     assert cached_users.account_of("bob") == "alice"
     authors = RegisterRevision.objects.filter(register__scope="s3_user").values_list(
         "author", flat=True
@@ -149,9 +149,9 @@ def test_invalid_change_shows_field_error(console, alice, fields, reason):
 
 def test_users_are_disabled_and_enabled_in_the_list(console, alice):
     act(console, "disable", alice)
-    assert not cached_users.user("alice").is_enabled
+    assert not cached_users.find_user("alice").is_enabled
     act(console, "enable", alice)
-    assert cached_users.user("alice").is_enabled
+    assert cached_users.find_user("alice").is_enabled
 
 
 def test_user_list_counts_keys_and_links_to_them(console, alice):
@@ -202,4 +202,4 @@ def test_viewer_cannot_change_users(client, alice, django_user_model):
     assert "<textarea" not in page.content.decode()
     assert client.post(url_of(alice), {"display_name": "Rita's"}).status_code == 403
     act(client, "disable", alice)
-    assert cached_users.user("alice").is_enabled
+    assert cached_users.find_user("alice").is_enabled

@@ -107,7 +107,7 @@ def test_policy_of_a_key_only_narrows_and_survives_rotation(shop):
     assert allowed(client_of("shop", policy=EVERYTHING)) == allowed(s3) == {"read"}
     assert outcome(s3.delete_bucket_policy, Bucket="photos") == "AccessDenied"
     assert outcome(s3.create_bucket, Bucket="more") == "AccessDenied"
-    access_keys.limit_access_key(key, "")
+    access_keys.set_access_key_policy(key, "")
     assert allowed(s3) == {"read", "write"}
 
 

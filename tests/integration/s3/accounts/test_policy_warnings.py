@@ -42,7 +42,7 @@ def stored(bucket, shop):
         scope=groups_and_policies.POLICY_SCOPE, name="old", value={"document": WRONG}
     )
     value = registers.read(users.USER_SCOPE, "shop")
-    users.publish("shop", {**value, "policies": {"old": WRONG}}, "")
+    users.write_user_register("shop", {**value, "policies": {"old": WRONG}}, "")
     access_keys.create_access_key(owner="shop", policy=WRONG, stored_policy=WRONG)
     bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value=WRONG_FOR_BUCKET)
 

@@ -22,7 +22,7 @@ from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.lifecycle.run import Position, Walk
+from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import past_name
@@ -98,7 +98,9 @@ def error_of(call, **arguments):
 
 
 def run_lifecycle():
-    Walk(now=clock.utcnow(), day_seconds=DAY_SECONDS, start=Position()).run(is_acting=True)
+    LifecycleScan(now=clock.utcnow(), day_seconds=DAY_SECONDS, start=Checkpoint()).run(
+        is_acting=True
+    )
 
 
 def test_clients_list_read_and_copy_from_past_view(s3, view):

@@ -99,7 +99,7 @@ def test_admin_renames_an_object_and_a_folder(console, s3):
 
 
 def test_large_folder_is_deleted_by_a_job_and_restored(console, s3, monkeypatch):
-    monkeypatch.setattr(deleting, "AT_ONCE_MAX", 1)
+    monkeypatch.setattr(deleting, "INLINE_DELETES_MAX", 1)
     s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
     before, page = contents(s3), "/admin/buckets/delete-objects/?bucket=photos"
     console.post(page, {"confirmed": "yes"})

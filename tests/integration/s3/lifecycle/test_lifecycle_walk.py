@@ -21,7 +21,7 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Transition,
 )
 from rs3gw.s3.lifecycle.core.lifecycle_xml import to_json
-from rs3gw.s3.lifecycle.run import Position, Walk
+from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
 from rs3gw.s3.lifecycle.version_groups import group_by_key
 from rs3gw.storage import blobs, clock_shards, listing, selectors, uploads
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
@@ -41,7 +41,7 @@ TIDIES = LifecycleRule(
 def _node(db):
     clock_shards.init_clock()
     yield
-    run._position_path().unlink(missing_ok=True)
+    run._checkpoint_path().unlink(missing_ok=True)
 
 
 def make(name, *rules, versioning=""):
@@ -62,7 +62,7 @@ def put(bucket, key, **headers):
 
 def walk(start=None, *, days=2.0, is_acting=True, **more):
     now = clock.utcnow() + timedelta(seconds=10 * days)
-    walked = Walk(now=now, day_seconds=10, start=start or Position(), **more)
+    walked = LifecycleScan(now=now, day_seconds=10, start=start or Checkpoint(), **more)
     walked.run(is_acting=is_acting)
     return walked.position
 
@@ -81,7 +81,7 @@ def test_objects_expire_when_they_are_due_and_not_before():
     other = make("other")
     for held in (bucket, other):
         put(held, "a")
-    assert walk(days=0.5) == Position()
+    assert walk(days=0.5) == Checkpoint()
     assert keys(bucket) == ["a"]
     walk(days=1.5)
     assert keys(bucket) == []
@@ -132,19 +132,19 @@ def test_run_stops_at_key_limit_and_next_run_resumes():
         for key in ("a", "b", "c"):
             put(bucket, key)
     position = walk(keys_max=2)
-    assert position == Position("bucket-1", "b")
+    assert position == Checkpoint("bucket-1", "b")
     assert keys(first) == ["c"]
     position = walk(position, keys_max=2)
-    assert position == Position("bucket-2", "a")
+    assert position == Checkpoint("bucket-2", "a")
     assert (keys(first), keys(second)) == ([], ["b", "c"])
-    assert walk(position, keys_max=2) == Position()
+    assert walk(position, keys_max=2) == Checkpoint()
     assert keys(second) == []
 
 
 def test_run_stops_at_its_deadline():
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
-    assert walk(is_late=lambda: True) == Position("photos")
+    assert walk(is_late=lambda: True) == Checkpoint("photos")
     assert keys(bucket) == ["a"]
 
 
@@ -156,7 +156,7 @@ def test_rules_wait_while_writes_are_refused(monkeypatch):
         raise WriteRefused
 
     monkeypatch.setattr(bucket_consistency, "preflight", refuse)
-    assert walk() == Position("photos")
+    assert walk() == Checkpoint("photos")
     assert keys(bucket) == ["a"]
 
 
@@ -198,30 +198,30 @@ def test_first_reachable_member_runs_lifecycle(monkeypatch, reachable, is_acting
     monkeypatch.setattr(cluster_conf, "is_enabled", lambda: True)
     monkeypatch.setattr(cluster_selectors, "self_info", lambda: Member("node-1"))
     monkeypatch.setattr(cluster_selectors, "routable", lambda: [Member(n) for n in reachable])
-    assert run.is_acting() == is_acting
+    assert run.is_lifecycle_leader() == is_acting
 
 
 def test_standalone_node_runs_lifecycle():
-    assert run.is_acting()
+    assert run.is_lifecycle_leader()
 
 
 def test_lifecycle_task_saves_and_resumes_checkpoint(monkeypatch):
     monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_DAY_SECONDS", 0)
-    monkeypatch.setattr(run, "SECONDS_A_RUN_MAX", -1.0)
+    monkeypatch.setattr(run, "SECONDS_PER_RUN_MAX", -1.0)
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     tasks.expire_objects()
-    assert run._load() == Position("photos")
+    assert run._load_checkpoint() == Checkpoint("photos")
     assert keys(bucket) == ["a"]
-    monkeypatch.setattr(run, "SECONDS_A_RUN_MAX", 60.0)
+    monkeypatch.setattr(run, "SECONDS_PER_RUN_MAX", 60.0)
     tasks.expire_objects()
-    assert run._load() == Position()
+    assert run._load_checkpoint() == Checkpoint()
     assert keys(bucket) == []
 
 
 def test_corrupt_checkpoint_restarts_scan():
-    run._position_path().write_text('{"bucket": "pho')
-    assert run._load() == Position()
+    run._checkpoint_path().write_text('{"bucket": "pho')
+    assert run._load_checkpoint() == Checkpoint()
 
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

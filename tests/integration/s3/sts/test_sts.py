@@ -78,7 +78,7 @@ def test_roles_and_session_policies_only_narrow(sts):
 
 @pytest.mark.parametrize("bucket_policy", ["", policy("s3:*", Principal={"AWS": "root"})])
 def test_session_policy_also_limits_bucket_owner(bucket, bucket_policy):
-    handlers.of("policy").write(bucket, bucket_policy, author="")
+    handlers.get_handler("policy").write(bucket, bucket_policy, author="")
     key, secret = access_keys.create_access_key()
     sts = client_with(key.access_key_id, secret, service="sts")
     s3 = using(sts.assume_role(**ROLE, Policy=WRITE))
@@ -93,7 +93,7 @@ def test_session_policy_also_limits_bucket_owner(bucket, bucket_policy):
 
 def test_session_follows_changes_of_its_key_and_groups(sts, key):
     s3 = using(sts.assume_role(**ROLE))
-    access_keys.limit_access_key(key, READ)
+    access_keys.set_access_key_policy(key, READ)
     assert allowed(s3) == {"read"}
     groups_and_policies.put_group("staff", members=[])
     assert allowed(s3) == set()
@@ -105,7 +105,7 @@ def test_chained_session_inherits_limits_and_expiry(sts):
 
     assert allowed(using(second)) == {"read"}
     assert second["Credentials"]["Expiration"] == first["Credentials"]["Expiration"]
-    sessions.end(access_key_id=first["Credentials"]["AccessKeyId"])
+    sessions.revoke_sessions(access_key_id=first["Credentials"]["AccessKeyId"])
     assert allowed(using(second)) == set()
 
 
@@ -144,7 +144,7 @@ def test_disabling_revokes_sessions_permanently(sts, api, path):
 
 def test_session_ends_with_its_key(sts, key):
     s3 = using(sts.assume_role(**ROLE))
-    access_keys.end_access_key(key, clock.utcnow())
+    access_keys.set_access_key_expiry(key, clock.utcnow())
     assert read_outcome(s3) == "AccessDenied"
     access_keys.delete_access_key(key)
     assert read_outcome(s3) == "AccessDenied"
@@ -323,7 +323,7 @@ def test_token_with_many_groups_keeps_those_named_in_policies(issuer, exchange, 
     assert allowed(using(exchange(token))) == BOTH
 
     denial = for_group("Deny", "s3:GetObject", "interns", Principal="*")
-    handlers.of("policy").write(bucket, denial.replace("jwt", "\\u006awt"), author="")
+    handlers.get_handler("policy").write(bucket, denial.replace("jwt", "\\u006awt"), author="")
     assert read_outcome(before) == "ExpiredToken"
     assert allowed(using(exchange(token))) == {"write"}
 
@@ -373,7 +373,7 @@ def test_new_signing_keys_are_fetched_and_cached_ones_survive_outage(issuer, exc
     assert outcome(exchange, token=old) == "InvalidIdentityToken"
 
     issuer.keys_file.write_text("<html>")
-    monkeypatch.setattr(provider, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(provider, "CACHE_SECONDS", 0)
     assert outcome(exchange, token=issuer.token()) == "ok"
     monkeypatch.setattr(provider, "STALE_SECONDS", 0)
     assert outcome(exchange, token=issuer.token()) == "IDPCommunicationError"
@@ -381,7 +381,7 @@ def test_new_signing_keys_are_fetched_and_cached_ones_survive_outage(issuer, exc
 
 def test_web_identity_sessions_can_be_revoked(issuer, exchange, settings):
     first, second = (using(exchange(issuer.token(sub=subject))) for subject in "12")
-    sessions.end(user="oidc:1")
+    sessions.revoke_sessions(user="oidc:1")
     assert (read_outcome(first), read_outcome(second)) == ("AccessDenied", "ok")
 
     settings.RS3GW_STS_ACCOUNT = ""

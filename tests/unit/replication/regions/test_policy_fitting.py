@@ -10,7 +10,7 @@ from replication.regions.transforms.core.policy_rewriting import (
     fit,
     fit_from_unknown_source,
 )
-from rs3gw.s3.core.policies.model import Ask, Principal
+from rs3gw.s3.core.policies.model import PolicyQuery, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 
 ANN = Principal("acme", "u1", "ann")
@@ -38,7 +38,7 @@ def decider(text, bucket):
     def decide(path="", **context):
         values = {f"s3:{name}": (value,) for name, value in context.items()}
         return (
-            policy.decide(Ask(ANN, "s3:GetObject", ARN + bucket + path, values))
+            policy.decide(PolicyQuery(ANN, "s3:GetObject", ARN + bucket + path, values))
             if policy
             else "none"
         )

@@ -170,7 +170,7 @@ def console(photos, admin_client):
 
 
 def summary(name, bucket="photos"):
-    return " ".join(handlers.of(name).summary(get_bucket(bucket)))
+    return " ".join(handlers.get_handler(name).summary(get_bucket(bucket)))
 
 
 def stored(bucket="photos"):
@@ -189,7 +189,7 @@ def each_example():
 
 def set_all():
     for name, example in each_example():
-        handlers.of(name).write(get_bucket("photos"), example.document, author="")
+        handlers.get_handler(name).write(get_bucket("photos"), example.document, author="")
 
 
 def test_setting_must_declare_its_scope():
@@ -223,7 +223,8 @@ def test_declared_s3_operations_are_routed():
         for method, operation in api.operations().items():
             query = {api.parameter: ""}
             assert (
-                routes.operation_of(method, routes.Target("b"), query, is_copy=False) == operation
+                routes.resolve_operation(method, routes.Target("b"), query, is_copy=False)
+                == operation
             )
             assert operation in OPERATIONS
 
@@ -242,7 +243,7 @@ def test_s3_client_sets_every_s3_setting(photos):
     s3.meta.events.register("before-sign.s3", send_example)
     for name, example in each_example():
         if (api := SETTINGS[name].s3) is None:
-            handlers.of(name).write(get_bucket("photos"), example.document, author="")
+            handlers.get_handler(name).write(get_bucket("photos"), example.document, author="")
             continue
         body.append(example.document.encode())
         getattr(s3, xform_name(api.put))(Bucket="photos")
@@ -253,7 +254,7 @@ def test_admin_sets_and_shows_every_setting(console):
     for name, example in each_example():
         url = f"/admin/buckets/setting/?bucket=photos&name={name}"
         saved = console.post(url, example.form)
-        assert saved.url == f"{PAGE}#tab-{handlers.of(name).tab.lower()}", name
+        assert saved.url == f"{PAGE}#tab-{handlers.get_handler(name).tab.lower()}", name
     page = console.get(PAGE).text
     assert [name for name in handlers.EDITABLE if EXAMPLES[name].shown not in page] == []
 
@@ -264,7 +265,7 @@ def test_rest_sets_and_removes_every_setting(console):
 
     for name, example in each_example():
         document = save(name, example.document).json()["document"]
-        assert document == handlers.of(name).read(get_bucket("photos")) != ""
+        assert document == handlers.get_handler(name).read(get_bucket("photos")) != ""
         assert save(name, '{"wrong": 1}').status_code == 400, name
     permanent = {name for name in reversed(handlers.EDITABLE) if save(name, "").status_code != 200}
     assert permanent == {"versioning", "object_lock", "acl"}
@@ -285,7 +286,7 @@ def test_json_setting_refuses_malformed_documents(photos):
     for name in (name for name in handlers.EDITABLE if SETTINGS[name].s3 is None):
         for document in wrong:
             with pytest.raises(Rs3gwError):
-                handlers.of(name).write(photos, document, author="")
+                handlers.get_handler(name).write(photos, document, author="")
     assert stored() == {}
 
 
@@ -319,7 +320,7 @@ def test_minio_import_sets_every_setting_that_minio_exports(photos):
     }
     for name in filter(handlers.EDITABLE.__contains__, setting_conversion.SETTINGS.values()):
         document = converter.convert(name, files.get(name, EXAMPLES[name].document).encode())
-        handlers.of(name).write(get_bucket("photos"), document, author="")
+        handlers.get_handler(name).write(get_bucket("photos"), document, author="")
         assert EXAMPLES[name].shown in summary(name)
 
 
