@@ -17,7 +17,7 @@ NOT_RESET = {
         registers._scopes search._finders shared_state._objects turns.kinds
     """,
     "the same for every node": """
-        background.prepare build_info.commit effective_settings._manual form_upload._slots
+        background.prepare build_info.commit effective_settings._manual form_upload._form_slots
         known_fields._operations typed_values.zone_names
     """,
     "threads, locks, buffers and connections": """
