@@ -29,7 +29,13 @@ from replication.log.receiving import applier, backfill
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
-from replication.regions import applied_registers, grant_rows, pairing_keys, rule_owners
+from replication.regions import (
+    applied_registers,
+    grant_rows,
+    mirror_terms,
+    pairing_keys,
+    rule_owners,
+)
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
@@ -148,6 +154,7 @@ def _define_registers() -> None:
     applied_registers.define_registers()
     job_registers.define_registers()
     main_sites.define_registers()
+    mirror_terms.define_registers()
     drills.define_registers()
     grant_rows.define_registers()
     openings.define_registers()

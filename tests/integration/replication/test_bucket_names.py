@@ -59,6 +59,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "alert_rule:",
     "drill-schedule:",
     "mail_server:",
+    "mirror:",
     "notification_target:",
     "pairing:",
     "partner:",

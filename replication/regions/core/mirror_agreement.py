@@ -1,0 +1,107 @@
+"""The terms of a mirror, and which buckets are part of it.
+
+The origin offered the mirror, and its partner accepted it. Both regions store the same terms, so
+both reach the same result for a bucket and its copy.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any
+
+from replication.regions.core.drill_names import DRILL_PREFIX
+
+WRITES_MAIN = "main"
+WRITES_BOTH = "both"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Terms:
+    """Which buckets a mirror covers, and which regions take their writes.
+
+    Attributes:
+        include: Patterns of bucket names; none means all buckets.
+        exclude: Patterns of bucket names that are left out, even if they are included.
+        since_ms: When these terms were accepted; 0 in an offer.
+    """
+
+    include: tuple[str, ...] = ()
+    exclude: tuple[str, ...] = ()
+    writes: str = WRITES_MAIN
+    since_ms: int = 0
+
+    def covers(self, bucket_name: str) -> bool:
+        if bucket_name.startswith(DRILL_PREFIX) or _matches(bucket_name, self.exclude):
+            return False
+        return not self.include or _matches(bucket_name, self.include)
+
+    def terms_json(self) -> dict[str, object]:
+        patterns = {"include": list(self.include), "exclude": list(self.exclude)}
+        return {**patterns, "writes": self.writes, "since_ms": self.since_ms}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Mirror(Terms):
+    """An accepted mirror with the other region `region`; `since_ms` is when it began.
+
+    Attributes:
+        mirror_id: The same in both regions; a mirror that is offered after an end has a new one.
+        revisions: All terms that it has had, oldest first. Empty if they never changed.
+        adopted: Incarnations of buckets that the accepting region made itself, and into which a
+            rule of the origin already copied. Only that region knows them.
+    """
+
+    region: str
+    origin: str
+    mirror_id: str = ""
+    revisions: tuple[Terms, ...] = ()
+    adopted: frozenset[str] = frozenset()
+
+    def has_bucket(
+        self, name: str, *, own: str, made_in: str, made_at_ms: int, incarnation: str
+    ) -> bool:
+        """Return whether a bucket of region `own` is part of the mirror, as source or as copy."""
+        if made_in not in (own, self.region) or not self.covers(name):
+            return False
+        if made_in == self.origin or incarnation in self.adopted:
+            return True
+        # The accepting region's buckets from before their name was covered stay its own.
+        earlier = [terms for terms in self.revisions or (self,) if terms.since_ms <= made_at_ms]
+        return bool(earlier) and earlier[-1].covers(name)
+
+    def to_json(self) -> dict[str, object]:
+        return {
+            **self.terms_json(),
+            "origin": self.origin,
+            "mirror_id": self.mirror_id,
+            "revisions": [terms.terms_json() for terms in self.revisions],
+            "adopted": sorted(self.adopted),
+        }
+
+
+def parse_terms(value: Mapping[str, Any]) -> Terms:
+    return Terms(
+        include=tuple(value.get("include", ())),
+        exclude=tuple(value.get("exclude", ())),
+        writes=value.get("writes", WRITES_MAIN),
+        since_ms=value.get("since_ms", 0),
+    )
+
+
+def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
+    terms = parse_terms(value)
+    return Mirror(
+        region=region,
+        origin=value["origin"],
+        include=terms.include,
+        exclude=terms.exclude,
+        writes=terms.writes,
+        since_ms=terms.since_ms,
+        mirror_id=value.get("mirror_id", ""),
+        revisions=tuple(map(parse_terms, value.get("revisions", ()))),
+        adopted=frozenset(value.get("adopted", ())),
+    )
+
+
+def _matches(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
