@@ -50,7 +50,7 @@ class AdvancedReplicationManager:
                 f"the source is {config.source_region.id}."
             )
         for destination in config.destination_regions:
-            if refusal := destinations.refusal(destination.id, bucket):
+            if refusal := destinations.refusal_reason(destination.id, bucket):
                 raise ControlError(refusal)
         _set_conflict_resolution(bucket, config, author)
         rules = []

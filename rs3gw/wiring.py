@@ -39,7 +39,7 @@ from replication.regions import (
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
-from replication.regions.copying.job_scheduler import require_rule, resync, with_connection
+from replication.regions.copying.job_scheduler import require_rule, start_resync, with_connection
 from replication.regions.failover import drills, main_sites
 from replication.regions.gate import s3_rules
 from replication.regions.gate.batches import Gate
@@ -104,7 +104,7 @@ def _connect_gossip() -> None:
             member_changes.frontiers_for_gossip,
             member_changes.save_frontiers_from_gossip,
         ),
-        "regions": (version_status.for_gossip, version_status.save_from_gossip),
+        "regions": (version_status.gossip_section, version_status.save_from_gossip),
         "links": (link_reports.gossip_report, link_reports.save_from_gossip),
         "stability": (eviction.for_gossip, eviction.save_from_gossip),
         last_use.SECTION: (last_use.gossip_section, last_use.save_from_gossip),
@@ -121,8 +121,8 @@ def _connect_peer_secrets() -> None:
 def _connect_log() -> None:
     """Connect the log with the regions and the repairs above it."""
     region_hooks.regions_sharing_settings.connect(pairing_keys.sharing_regions)
-    region_hooks.shared_event_filter.connect(pairing_keys.shared_events)
-    region_hooks.start_resync.connect(partial(resync, author=""))
+    region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
+    region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.gate.connect(Gate)
     lane_routes.region_route.connect(region_routes.region_route)
@@ -132,7 +132,7 @@ def _connect_log() -> None:
 
 
 def _connect_s3() -> None:
-    s3_rules.known.connect(arriving_changes.BucketRules)
+    s3_rules.current_rules.connect(arriving_changes.BucketRules)
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
     rule_draft.s3_call.connect(_s3_call)
     grant_rows.account_of.connect(users.account_of)

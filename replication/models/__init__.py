@@ -61,6 +61,7 @@ from replication.models.s3_endpoints import ForeignPart, ForeignUpload, RegionTe
 from replication.models.storage_classes import StorageClass, UnusedCopy
 
 __all__ = [
+    "OPEN_STATES",
     "Addressing",
     "AppliedActor",
     "BandwidthLimit",
@@ -102,7 +103,6 @@ __all__ = [
     "LinkTraffic",
     "MemberFrontier",
     "NodeSample",
-    "OPEN_STATES",
     "PairingInvite",
     "PeerLink",
     "QuarantineOutcome",

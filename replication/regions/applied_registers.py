@@ -56,23 +56,23 @@ def apply_setting(name: str, value: registers.Value) -> None:
 def apply_region(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_region(name, value)
-    shared_rows.settle(regions={name})
+    shared_rows.recompute_rows(regions={name})
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_rule(name, value)
         earlier_rules.on_rule_saved(name, value)
-    shared_rows.settle(rules={name})
+    shared_rows.recompute_rows(rules={name})
 
 
 def apply_shared(name: str, value: registers.Value) -> None:
     """Apply a region or rule of a paired region; `name` is `shared:HOME/KIND/NAME`."""
     _, kind, plain_name = name.split("/")
     if kind == REGION_SCOPE:
-        shared_rows.settle(regions={plain_name})
+        shared_rows.recompute_rows(regions={plain_name})
     else:
-        shared_rows.settle(rules={plain_name})
+        shared_rows.recompute_rows(rules={plain_name})
 
 
 def apply_pairing(name: str, value: registers.Value) -> None:
@@ -90,14 +90,14 @@ def apply_pairing(name: str, value: registers.Value) -> None:
                 "shares": parse_shares(value.get("shares")),
             },
         )
-    shared_rows.settle()
+    shared_rows.recompute_rows()
 
 
 def apply_partner(name: str, value: registers.Value) -> None:
     """Record the settings that a paired region offers to share."""
     shares = parse_shares((value or {}).get("shares"))
     RegionPairing.objects.update_or_create(region=name, defaults={"their_shares": shares})
-    shared_rows.settle()
+    shared_rows.recompute_rows()
 
 
 def apply_limit(name: str, value: registers.Value) -> None:

@@ -1,6 +1,6 @@
 """Buckets and connections at S3 endpoints that no rule may write to, whoever saves it.
 
-`rs3gw check --upgrade` calls `refusal` on the tables of an earlier release, so no query here
+`rs3gw check --upgrade` calls `refusal_reason` on the tables of an earlier release, so no query here
 reads whole rows.
 """
 
@@ -16,10 +16,10 @@ from replication.models import (
 from replication.regions.importing.core.import_plan import Options
 
 
-def refusal(region: str, bucket: str) -> str:
+def refusal_reason(region: str, bucket: str) -> str:
     """Return why no rule may copy to a bucket of a region, with what to do; "" if one may."""
     # Such a bucket holds the only copy of other accounts' objects.
-    if StorageClass.objects.filter(bucket=bucket, endpoint__in=names_of_endpoint(region)).exists():
+    if StorageClass.objects.filter(bucket=bucket, endpoint__in=endpoint_aliases(region)).exists():
         return f"{bucket} belongs to a storage class. Choose another bucket."
     if region in minio_connections():
         return (
@@ -31,7 +31,7 @@ def refusal(region: str, bucket: str) -> str:
 
 def check_unused(region: str, bucket: str) -> None:
     """Raise `ControlError` if a rule copies to the bucket that a storage class is to get."""
-    rules = BucketReplicationConfig.objects.filter(region__name__in=names_of_endpoint(region))
+    rules = BucketReplicationConfig.objects.filter(region__name__in=endpoint_aliases(region))
     for name, source, destination in rules.values_list("name", "bucket", "destination_bucket"):
         if (destination or source) == bucket:
             raise ControlError(
@@ -46,7 +46,7 @@ def minio_connections() -> set[str]:
     return {region for region, options in jobs if Options.from_json(options).is_exact}
 
 
-def names_of_endpoint(region: str) -> set[str]:
+def endpoint_aliases(region: str) -> set[str]:
     """Return a region's name, and those under which the same S3 endpoint is connected too."""
     rows = ReplicationRegion.objects.filter(kind=RegionKind.S3).values_list("name", "endpoints")
     urls = {name: set(map(str.lower, endpoints)) for name, endpoints in rows}

@@ -2,7 +2,7 @@
 
 Members of an earlier release do not know these registers, and would hold up the settings behind
 them. So a change that no admin waits for is first marked `unsent` in its row, where it counts at
-once. `send` writes the registers when every member can read them.
+once. `publish_unsent` writes the registers when every member can read them.
 """
 
 from collections.abc import Mapping
@@ -27,7 +27,7 @@ account_of: Slot[[str], str | None] = Slot()
 
 
 def define_registers() -> None:
-    registers.define(GRANT_SCOPE, _apply_grant, keeps=_decision_stays)
+    registers.define(GRANT_SCOPE, _apply_grant, keeps=_keeps_explicit_decision)
     registers.define(CLAIM_SCOPE, _apply_claim)
 
 
@@ -47,7 +47,7 @@ def claims() -> QuerySet[ClaimedBucket]:
     return ClaimedBucket.objects.exclude(unsent=Unsent.DELETE)
 
 
-def value_of(grant: ReplicationGrant) -> dict[str, Any]:
+def register_value_of(grant: ReplicationGrant) -> dict[str, Any]:
     """Return a grant as its register stores it."""
     return {
         "buckets": grant.buckets,
@@ -57,13 +57,13 @@ def value_of(grant: ReplicationGrant) -> dict[str, Any]:
     }
 
 
-def end(**where: str) -> None:
+def end_grants_and_claims(**where: str) -> None:
     """End the grants and claims of an `account` or a `region` that no longer exists."""
     for model in (ReplicationGrant, ClaimedBucket):
         model.objects.filter(**where).update(unsent=Unsent.DELETE)
 
 
-def send(*, author: str = "") -> bool:
+def publish_unsent(*, author: str = "") -> bool:
     """Write the registers of unsent changes, if all members know them; return if none is left."""
     tables: Mapping[str, Any] = {GRANT_SCOPE: ReplicationGrant, CLAIM_SCOPE: ClaimedBucket}
     unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
@@ -76,17 +76,17 @@ def send(*, author: str = "") -> bool:
             # Read again, because an admin may have changed it meanwhile.
             with transaction.atomic():
                 for row in rows.select_for_update().filter(pk=key):
-                    _send_row(scope, row, author)
+                    _publish_row(scope, row, author)
     return True
 
 
-def _send_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) -> None:
-    value = value_of(row) if isinstance(row, ReplicationGrant) else {}
+def _publish_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) -> None:
+    value = register_value_of(row) if isinstance(row, ReplicationGrant) else {}
     is_deleted = row.unsent == Unsent.DELETE
     put_register(scope=scope, name=str(row), value=None if is_deleted else value, author=author)
 
 
-def _decision_stays(current: registers.Value, incoming: registers.Value) -> bool:
+def _keeps_explicit_decision(current: registers.Value, incoming: registers.Value) -> bool:
     """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
     return is_from_upgrade(incoming) and not is_from_upgrade(current)
 

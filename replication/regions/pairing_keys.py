@@ -14,7 +14,7 @@ from replication.core.events import REGISTER_KINDS, ReplicationEvent
 from replication.log import registers
 from replication.models import RegionPairing, ReplicationRegion
 from replication.regions.core import shares
-from replication.regions.core.pairing_tokens import Keys
+from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import Share
 from rs3gw.common import clock, database
 from rs3gw.common.crypto import secretbox
@@ -33,17 +33,17 @@ _paired = prepared(ReplicationRegion.objects.exclude(sealed_pairing_key="").valu
 _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE region = %s"
 
 
-def keys_of(region_name: str) -> Keys:
+def keys_of(region_name: str) -> PairingKeys:
     # Raw SQL, because each batch that arrives needs the keys.
     row = database.fetch_one(_KEYS, (region_name,))
     if row is None or not row[0]:
-        return Keys("")
+        return PairingKeys("")
     sealed, sealed_next, next_from_ms = row
     current = secretbox.unseal(sealed, purpose=PURPOSE).decode()
     if not sealed_next:
-        return Keys(current)
+        return PairingKeys(current)
     following = secretbox.unseal(sealed_next, purpose=PURPOSE).decode()
-    return Keys(current, following, next_from_ms)
+    return PairingKeys(current, following, next_from_ms)
 
 
 def signing_secret(region_name: str) -> str:
@@ -56,60 +56,62 @@ def accepted_secrets(region_name: str) -> Sequence[str]:
     return keys_of(region_name).accepted(clock.now_ms())
 
 
-def agreed(region_name: str) -> Mapping[Share, int]:
+def agreed_shares(region_name: str) -> Mapping[Share, int]:
     """Return what this region and another one share, and since when in ms since 1970."""
     row = database.fetch_one(_SHARES, (region_name,))
     if row is None:
         return {}
-    return shares.agreed(*(shares.parse_shares(json.loads(text)) for text in row))
+    return shares.agreed_shares(*(shares.parse_shares(json.loads(text)) for text in row))
 
 
 def partners(share: Share) -> Mapping[str, int]:
     """Return the regions with which something is shared, and since when in ms since 1970."""
-    by_region = {row.region: _agreed(row) for row in _pairings()}
+    by_region = {row.region: _agreed_shares_of(row) for row in _pairings()}
     return {region: shared[share] for region, shared in by_region.items() if share in shared}
 
 
 def sharing_regions() -> Sequence[str]:
     """Return the regions with which anything is shared."""
     names = {name for (name,) in _paired()}
-    return [row.region for row in _pairings() if row.region in names and _agreed(row)]
+    return [row.region for row in _pairings() if row.region in names and _agreed_shares_of(row)]
 
 
-def _agreed(row: RegionPairing) -> Mapping[Share, int]:
-    return shares.agreed(shares.parse_shares(row.shares), shares.parse_shares(row.their_shares))
+def _agreed_shares_of(row: RegionPairing) -> Mapping[Share, int]:
+    return shares.agreed_shares(
+        shares.parse_shares(row.shares), shares.parse_shares(row.their_shares)
+    )
 
 
-def shared_events(region_name: str) -> Callable[[ReplicationEvent], bool]:
-    """Return `goes_to` for one region, with the settings that it shares now."""
-    return partial(goes_to, region_name=region_name, shared=agreed(region_name))
+def shared_event_filter(region_name: str) -> Callable[[ReplicationEvent], bool]:
+    """Return `is_shared_event` for one region, with the settings that it shares now."""
+    return partial(is_shared_event, region_name=region_name, shared=agreed_shares(region_name))
 
 
-def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]) -> bool:
+def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collection[Share]) -> bool:
     """Return whether an event changes a setting that is shared with a region."""
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
     scope, name = _register_of(event)
-    share = shares.share_to(scope, name, event.payload.get("value"), to=region_name)
+    share = shares.share_needed_to_send(scope, name, event.payload.get("value"), to=region_name)
     # This region passes on changes of its own regions and rules, whoever made them.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
     return is_ours and share in shared
 
 
-def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
+def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     """Return code and reason if another region may not make this change; else two ""."""
     own, (scope, name) = settings.RS3GW_REGION, _register_of(event)
-    share = shares.share_from(scope, name, own=own, sender=region_name)
+    share = shares.share_needed_to_receive(scope, name, own=own, sender=region_name)
     if share is None:
         return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
-    if share not in agreed(region_name):
+    if share not in agreed_shares(region_name):
         # This node may not have heard yet of what was agreed a moment ago.
         return "retry", f"{own} does not share {share} with {region_name}"
     value = event.payload.get("value")
     if value is not None and not isinstance(value, dict):
         return "parked", "its value is not an object"
     scope, name = shares.local_name(scope, name, own=own)
-    why = shares.refusal(scope, name, value, registers.read(scope, name))
+    why = shares.refusal_reason(scope, name, value, registers.read(scope, name))
     return ("parked", why) if why else ("", "")
 
 

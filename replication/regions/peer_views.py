@@ -34,7 +34,7 @@ from replication.regions.region_endpoints import (
     StrategyQuery,
 )
 from replication.regions.sync_status import topology
-from replication.regions.sync_status.core.rule_loops import shared_with
+from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
 from rs3gw.storage import blobs, commit, rows, selectors
@@ -59,13 +59,13 @@ class CanaryLost(RequestRefused):
 def copies(caller: Caller, question: dict[str, Any]) -> dict[str, Any]:
     """Answer whether a range of keys is the same here, or which items are missing."""
     with parsing_request():
-        return copy_answers.answer(caller.region, question)
+        return copy_answers.handle_comparison(caller.region, question)
 
 
 @serve(CHECK_INVITATION)
 def check_invitation(_: Caller, __: None) -> Addresses:
     """Return this region's endpoints without using up the token."""
-    return {"endpoints": pairing.own_endpoints()}
+    return {"endpoints": pairing.local_endpoints()}
 
 
 @serve(PAIR, {ControlError: 409, pairing.NotInvited: 409})
@@ -84,8 +84,8 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
 def next_key(caller: Caller, request: SealedKey) -> None:
     """Take the next key of a paired region."""
     with parsing_request():
-        key = pairing.open_next_key(caller.region, request["key"])
-    pairing.take_next_key(caller.region, key, author=f"region {caller.region}")
+        key = pairing.unseal_next_key(caller.region, request["key"])
+    pairing.accept_next_key(caller.region, key, author=f"region {caller.region}")
 
 
 @serve(SHARES)
@@ -124,13 +124,17 @@ def canary(_: Caller, data: bytes) -> str:
 @serve(RULES)
 def rules(caller: Caller, _: None) -> RuleList:
     """Answer this region's rules about buckets that it has in common with the one that asks."""
-    return {"rules": [edge.to_json() for edge in shared_with(caller.region, topology.own_edges())]}
+    return {
+        "rules": [
+            edge.to_json() for edge in edges_visible_to(caller.region, topology.local_edges())
+        ]
+    }
 
 
 @serve(LINKS)
 def links(caller: Caller, _: None) -> LinkList:
     """Answer the state of this region's links for buckets that the asking region also has."""
-    return topology.links_answer(caller.region)
+    return topology.links_response(caller.region)
 
 
 @serve(STRATEGY)
@@ -149,7 +153,7 @@ def trace(caller: Caller, query: dict[str, Any]) -> dict[str, Any]:
     """Give a member the full trace of a key, and another region only the served version."""
     with parsing_request():
         if not caller.is_member:
-            return key_trace.answer_region(caller.region, query)
+            return key_trace.handle_region_query(caller.region, query)
         version_id = query["version_id"]
         question = key_trace.TraceQuery(
             bucket=str(query["bucket"]),

@@ -76,7 +76,7 @@ def drop_region(name: str) -> None:
     If one of this region's own rules leads there, the row is only disabled, so that the rule works
     again when the region is added again.
     """
-    grant_rows.end(region=name)
+    grant_rows.end_grants_and_claims(region=name)
     rules = BucketReplicationConfig.objects.filter(region__name=name)
     rules.exclude(home="").delete()
     # Another node may have created a storage class at the same time; it must stay readable.
@@ -118,7 +118,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         defaults={
             **options,
             "bucket": str(value["bucket"]),
-            "owner": rule_owners.owner_in(name, home, value),
+            "owner": rule_owners.owner_from_register(name, home, value),
             "region": region,
             "home": home,
             "saved_in": str(value.get("saved_in", "")),

@@ -22,7 +22,7 @@ Value = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Binding:
+class OwnerBinding:
     """When a rule was given its bucket, and the account that owned it; "" if unknown."""
 
     account: str
@@ -32,12 +32,12 @@ class Binding:
         return {"owner": self.account, "owner_since_ms": self.since_ms}
 
 
-def binding_in(name: str, home: str, value: Value) -> Binding:
+def binding_from_register(name: str, home: str, value: Value) -> OwnerBinding:
     """Return the binding in a value of a rule's register."""
     if "owner_since_ms" not in value:
         value = _last_with_binding(name, home, value) or value
     since_ms = value.get("owner_since_ms") or value.get("places_since_ms")
-    return Binding(str(value.get("owner", "")), int(since_ms or value.get("created_ms", 0)))
+    return OwnerBinding(str(value.get("owner", "")), int(since_ms or value.get("created_ms", 0)))
 
 
 def _last_with_binding(name: str, home: str, value: Value) -> Value | None:
@@ -51,43 +51,47 @@ def _last_with_binding(name: str, home: str, value: Value) -> Value | None:
     return None
 
 
-def owner_in(name: str, home: str, value: Value) -> str:
+def owner_from_register(name: str, home: str, value: Value) -> str:
     """Return the owner of a rule, given a value of its register; "" until it has a bucket."""
-    binding = binding_in(name, home, value)
+    binding = binding_from_register(name, home, value)
     return bucket_owners.owner_at(str(value["bucket"]), binding.since_ms, binding.account)
 
 
-def binding_to_save(stored: BucketReplicationConfig | None, bucket: str, now_ms: int) -> Binding:
+def binding_to_save(
+    stored: BucketReplicationConfig | None, bucket: str, now_ms: int
+) -> OwnerBinding:
     """Return the binding of a rule that is saved; only another bucket gives it a new one."""
     if stored is None or stored.bucket != bucket:
-        return Binding(bucket_owners.current_owner(bucket) or "", now_ms)
+        return OwnerBinding(bucket_owners.current_owner(bucket) or "", now_ms)
     value = registers.read(*register_of(Share.RULES, stored.name, stored.home)) or {}
-    binding = binding_in(stored.name, stored.home, value)
-    return Binding(binding.account or account_of(stored.owner), binding.since_ms)
+    binding = binding_from_register(stored.name, stored.home, value)
+    return OwnerBinding(binding.account or account_of(stored.owner), binding.since_ms)
 
 
-def update(rules: QuerySet[BucketReplicationConfig]) -> None:
+def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
     """Compute the owners of these rules again."""
     for name, home, stored_owner in rules.values_list("name", "home", "owner"):
         value = registers.read(*register_of(Share.RULES, name, home))
-        if value is not None and (owner := owner_in(name, home, value)) != stored_owner:
+        if value is not None and (owner := owner_from_register(name, home, value)) != stored_owner:
             BucketReplicationConfig.objects.filter(name=name).update(owner=owner)
 
 
 def on_bucket_saved(instance: Bucket, **_: object) -> None:
     """Follow the creation or deletion of a bucket."""
-    update(BucketReplicationConfig.objects.filter(bucket=bucket_state.base_name(instance)))
+    recompute_owners(
+        BucketReplicationConfig.objects.filter(bucket=bucket_state.base_name(instance))
+    )
 
 
 def on_account_saved(account: str) -> None:
     """Keep the rules of an earlier account of this name from the new one."""
-    update(BucketReplicationConfig.objects.filter(owner=account))
+    recompute_owners(BucketReplicationConfig.objects.filter(owner=account))
 
 
 def after_migration(apps: Apps | None = None, **_: object) -> None:
     """Give the rules that an earlier release has stored their owners."""
     if apps is not None and _has_all_fields(apps):
-        update(BucketReplicationConfig.objects.all())
+        recompute_owners(BucketReplicationConfig.objects.all())
 
 
 def _has_all_fields(apps: Apps) -> bool:

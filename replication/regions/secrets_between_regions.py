@@ -24,7 +24,7 @@ _REGISTER_SECRETS = {
 }
 
 
-def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
+def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
     """Return an event as it is sent to another region; raises `SealError`."""
     encryption = _encryption(event)
     if "key" in encryption:
@@ -41,7 +41,7 @@ def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent
     return _converted_register(event, shares.exported_name, reseal)
 
 
-def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
+def unseal_from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
     """Return another region's event with its secrets sealed for this one; raises `SealError`."""
     encryption = _encryption(event)
     if "sealed" in encryption:
@@ -83,7 +83,7 @@ def _converted_register(
         payload |= {"scope": scope, "name": name}
         key = f"{scope}/{name}"
     secret, value = (
-        _REGISTER_SECRETS.get(shares.kind_of(scope, name)),
+        _REGISTER_SECRETS.get(shares.home_scope_of(scope, name)),
         payload.get("value"),
     )
     if secret is not None and isinstance(value, Mapping):

@@ -28,8 +28,8 @@ from replication.models import (
 )
 from replication.regions import pairing_keys, shared_rows
 from replication.regions.core import shares as core
-from replication.regions.core.pairing_tokens import Keys
-from replication.regions.core.shares import HOMED, SHARED_SCOPE, Decided, Share, Shares
+from replication.regions.core.pairing_tokens import PairingKeys
+from replication.regions.core.shares import HOMED, SHARED_SCOPE, OfferDecision, Share, Shares
 from replication.regions.region_endpoints import SHARES
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
@@ -66,17 +66,17 @@ def share_with_region(
 
 
 @dataclass(frozen=True, slots=True)
-class Sharing:
+class SharingStatus:
     """The offers of both regions, and the regions and rules received from the other one."""
 
     shares: Sequence[str]
     their_shares: Sequence[str]
-    received: Sequence[Decided]
+    received: Sequence[OfferDecision]
 
 
-def sharing_with(region: str) -> Sharing:
+def sharing_status(region: str) -> SharingStatus:
     ours, theirs = offered_shares(region)
-    return Sharing(sorted(ours), sorted(theirs), shared_rows.decided_of(region))
+    return SharingStatus(sorted(ours), sorted(theirs), shared_rows.offer_decisions(region))
 
 
 def receive_offer(region: str, message: Mapping[str, object]) -> Mapping[str, object]:
@@ -85,12 +85,12 @@ def receive_offer(region: str, message: Mapping[str, object]) -> Mapping[str, ob
     return _offer_message(offered_shares(region)[0])
 
 
-def leave(region: str, *, author: str) -> None:
+def stop_sharing(region: str, *, author: str) -> None:
     """Stop sharing with a region that is being removed; settings in effect here stay."""
     _save_our_offer(region, {}, author)
 
 
-def put_pairing(region: str, keys: Keys, ours: Shares, author: str) -> None:
+def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> None:
     """Save the next pairing key and this region's offer."""
     sealed = secretbox.seal_for_cluster(keys.next.encode(), purpose=pairing_keys.PURPOSE)
     value: Mapping[str, object] = {
@@ -140,16 +140,16 @@ def _record_their_offer(region: str, message: Mapping[str, object], author: str)
 @contextmanager
 def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) -> Iterator[None]:
     """Start or stop sharing settings, around the write of a changed offer."""
-    before, after = pairing_keys.agreed(region), core.agreed(ours, theirs)
+    before, after = pairing_keys.agreed_shares(region), core.agreed_shares(ours, theirs)
     ended, begun = before.keys() - after.keys(), after.keys() - before.keys()
     # Adopt first, so that no setting is missing even for a moment.
-    _adopt(region, ended, author)
+    _adopt_shared_settings(region, ended, author)
     yield
-    _withdraw(region, ended, author)
-    _publish_again(begun, author)
+    _withdraw_shared_settings(region, ended, author)
+    _republish_settings(begun, author)
 
 
-def _publish_again(begun: Collection[Share], author: str) -> None:
+def _republish_settings(begun: Collection[Share], author: str) -> None:
     """Write newly shared settings again, so that lanes send them."""
     scopes = [scope for scope, share in core.SCOPES.items() if share in begun]
     for row in list(Register.objects.filter(scope__in=scopes, is_deleted=False)):
@@ -167,7 +167,7 @@ def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
     put_register(scope=core.RULE_SCOPE, name=name, value=value, author=author)
 
 
-def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
+def _adopt_shared_settings(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Turn the settings that another region stops sharing into this region's own."""
     scope = f"{SHARED_SCOPE}:{home}"
     # Rules first: they would not act without the regions to which they lead.
@@ -183,7 +183,7 @@ def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
                 _put_own_rule(rule.name, registers.read(core.RULE_SCOPE, rule.name) or {}, author)
 
 
-def _withdraw(home: str, ended: AbstractSet[Share], author: str) -> None:
+def _withdraw_shared_settings(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Withdraw another region's shared settings; it sends them again if sharing resumes."""
     for share in ended & HOMED.keys():
         shared = Register.objects.filter(scope=f"{SHARED_SCOPE}:{home}", is_deleted=False)

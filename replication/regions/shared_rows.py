@@ -11,7 +11,7 @@ from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core import shares
-from replication.regions.core.shares import HOMED, SHARED_SCOPE, Decided, Offer, Share
+from replication.regions.core.shares import HOMED, SHARED_SCOPE, Offer, OfferDecision, Share
 
 
 def home_of(region: ReplicationRegion) -> str:
@@ -39,14 +39,14 @@ def _offers(share: Share) -> list[Offer]:
     ]
 
 
-def _decided_regions() -> list[Decided]:
+def _region_decisions() -> list[OfferDecision]:
     """Return which of the regions that others share take effect here."""
     own = Register.objects.filter(scope=shares.REGION_SCOPE, is_deleted=False)
     names = set(own.values_list("name", flat=True))
     return shares.decide_regions(_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names)
 
 
-def _decided_rules() -> list[Decided]:
+def _rule_decisions() -> list[OfferDecision]:
     """Return which of the rules that others share take effect here."""
     offers = _offers(Share.RULES)
     if not offers:
@@ -61,20 +61,20 @@ def _decided_rules() -> list[Decided]:
     )
 
 
-def decided_of(home: str) -> Sequence[Decided]:
+def offer_decisions(home: str) -> Sequence[OfferDecision]:
     """Return a paired region's shared regions and rules, and whether each applies here."""
-    decided = [*_decided_regions(), *_decided_rules()]
+    decided = [*_region_decisions(), *_rule_decisions()]
     return [each for each in decided if each.offer.home == home]
 
 
-def settle(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> None:
+def recompute_rows(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> None:
     """Update the rows of regions and rules, given the names whose registers have changed."""
-    _settle_regions(regions)
-    _settle_rules(rules)
+    _recompute_region_rows(regions)
+    _recompute_rule_rows(rules)
 
 
-def _settle_regions(changed: Collection[str]) -> None:
-    in_effect = _in_effect(_decided_regions())
+def _recompute_region_rows(changed: Collection[str]) -> None:
+    in_effect = _offers_in_effect(_region_decisions())
     homes = dict(ReplicationRegion.objects.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
@@ -85,11 +85,11 @@ def _settle_regions(changed: Collection[str]) -> None:
             region_rows.drop_region(name)
 
 
-def _settle_rules(changed: Collection[str]) -> None:
+def _recompute_rule_rows(changed: Collection[str]) -> None:
     for name in changed:
         if registers.read(shares.RULE_SCOPE, name) is None:
             BucketReplicationConfig.objects.filter(name=name, home="").delete()
-    in_effect = _in_effect(_decided_rules())
+    in_effect = _offers_in_effect(_rule_decisions())
     homes = dict(BucketReplicationConfig.objects.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
@@ -98,6 +98,6 @@ def _settle_rules(changed: Collection[str]) -> None:
     BucketReplicationConfig.objects.filter(name__in=ended).delete()
 
 
-def _in_effect(decided: Collection[Decided]) -> dict[str, Offer]:
-    offers = (each.offer for each in decided if each.standing is shares.Standing.IN_EFFECT)
+def _offers_in_effect(decided: Collection[OfferDecision]) -> dict[str, Offer]:
+    offers = (each.offer for each in decided if each.standing is shares.OfferStatus.IN_EFFECT)
     return {offer.name: offer for offer in offers}

@@ -22,7 +22,7 @@ def work_on_jobs(**_: object) -> bool:
     """Continue jobs such as copies and imports, and apply decisions about held deletes."""
     if not job_scheduler.has_work():
         return True
-    if job_scheduler.work():
+    if job_scheduler.run_job_round():
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
     return False
 
@@ -30,7 +30,7 @@ def work_on_jobs(**_: object) -> bool:
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))
 def retry_refused_buckets(**_: object) -> bool:
     """Ask other regions whether they now accept the buckets that they refused."""
-    return not resending.watch()
+    return not resending.recheck_refused_buckets()
 
 
 @background_task(
@@ -46,7 +46,7 @@ def send_canaries(**_: object) -> None:
 def sample_links(**_: object) -> None:
     """Record the lag and rate of each link, and fetch the reports of other regions."""
     if link_samples.write_samples():
-        topology.ask_links()
+        topology.refresh_link_reports()
 
 
 @background_task("replication.tasks.look_again", Every(15.0, "look-again"))
@@ -56,7 +56,7 @@ def recheck_unconfirmed_keys(**_: object) -> None:
         # Imported here because the S3 client library is large.
         from replication.regions.s3_endpoints import key_rechecks
 
-        key_rechecks.recheck_due()
+        key_rechecks.recheck_due_keys()
 
 
 @background_task(
@@ -72,4 +72,4 @@ def end_pauses(**_: object) -> None:
 )
 def share_grants(**_: object) -> None:
     """Withdraw duplicate claims of buckets, and send changed grants to the other nodes."""
-    run_steps(late_claims.settle, grant_rows.send)
+    run_steps(late_claims.withdraw_late_claims, grant_rows.publish_unsent)

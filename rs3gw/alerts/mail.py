@@ -173,7 +173,7 @@ def _answer(code: int, text: str | bytes) -> str:
 
 def _allowed(server: MailServer) -> MailServer:
     try:
-        addresses.allowed(server.host, server.port, called=server.host)
+        addresses.resolve_allowed(server.host, server.port, called=server.host)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     return server

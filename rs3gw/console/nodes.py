@@ -256,7 +256,7 @@ def _buttons(node: NodeInfo) -> list[Button]:
             args=(node.node_id, step.value),
             permission=PERMISSIONS[step],
         )
-        for step in node_removal.steps_of(node)
+        for step in node_removal.available_steps(node)
     ]
     is_up = not node.is_self and node.liveness != Liveness.FAILED
     if is_up and node.admin_url.startswith(("http://", "https://")):
@@ -329,7 +329,7 @@ def take_step(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
 
 
 def _ask_to_confirm(request: HttpRequest, node_id: str, step: Step) -> HttpResponse:
-    prospect = node_removal.prospect(node_id, step)
+    prospect = node_removal.predict_step(node_id, step)
     context = {
         "title": QUESTIONS[step].format(node_id),
         "prospect": prospect,
@@ -342,7 +342,7 @@ def _ask_to_confirm(request: HttpRequest, node_id: str, step: Step) -> HttpRespo
 
 def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
     author = request.user.get_username()
-    node_removal.check(node_id, step)
+    node_removal.check_step(node_id, step)
     if step is Step.LEAVE:
         leaving.request_leave(author)
     elif step is Step.RESUME:

@@ -61,7 +61,7 @@ def _first_names(names: Sequence[str]) -> str:
 
 def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     regions_by_pause: dict[Pause, list[str]] = defaultdict(list)
-    for name, pause in region_pauses.current().items():
+    for name, pause in region_pauses.current_pauses().items():
         regions_by_pause[pause].append(name)
     for pause, names in regions_by_pause.items():
         count = sum(k.waiting for k in links if k.kind == "region" and k.destination in names)
@@ -83,14 +83,14 @@ def _failover() -> Iterator[Finding]:
         if drill.state == drills.FAILED:
             headline = f"The fail-over drill with {region} failed"
             yield Finding("warn", headline, drill.problem, [button])
-    for region, by_bucket in main_sites.by_region().items():
+    for region, by_bucket in main_sites.decisions_by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
         if unfinished := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:
             headline = f"The fail-over to {unfinished[0].main} is not finished"
             yield Finding(
-                "warn", headline, takeover_plan.status_of(unfinished[0], region), [button]
+                "warn", headline, takeover_plan.describe_status(unfinished[0], region), [button]
             )
-        elif held := [one.bucket for one in real if one.main_now == region]:
+        elif held := [one.bucket for one in real if one.current_main == region]:
             detail = f"Their main site is {region}. Reads are still answered here."
             yield Finding("info", f"Writes are held for {_first_names(held)}", detail, [button])
 

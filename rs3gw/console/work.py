@@ -187,7 +187,7 @@ def _copy(job: CopyJob) -> dict[str, Any]:
         done, total, unit = job.done_objects, job.total_objects, "objects"
     fields = _job(job) | {"done": done, "total": total, "unit": unit, "failures": job.left}
     # An import that has copied everything waits until somebody finishes it.
-    if advice := import_jobs.advice_of(job):
+    if advice := import_jobs.operator_advice(job):
         actions = ("finish", *fields["actions"])
         return fields | {"title": f"{job}. {advice}", "seconds_left": None, "actions": actions}
     return fields | {"rate_per_second": done / job.worked_seconds if job.worked_seconds else 0.0}

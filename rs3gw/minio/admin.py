@@ -104,6 +104,6 @@ def move(request: HttpRequest) -> HttpResponse:
         "may_import": may_import,
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
-        "jobs": [(job, bool(import_jobs.advice_of(job))) for job in jobs],
+        "jobs": [(job, bool(import_jobs.operator_advice(job))) for job in jobs],
     }
     return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

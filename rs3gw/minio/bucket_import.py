@@ -45,7 +45,9 @@ def import_buckets(
                     spec, report, name, SETTINGS[file], exported[name][file], target_names
                 )
             # After the end of an import, another one would bring back what clients have deleted.
-            is_due = job is None or job.state == JobState.CANCELLED or import_jobs.advice_of(job)
+            is_due = (
+                job is None or job.state == JobState.CANCELLED or import_jobs.operator_advice(job)
+            )
             if is_due and not report.is_dry_run:
                 _start(spec, name)
 

@@ -81,10 +81,10 @@ def _read_minio(spec: Order, endpoint: str) -> tuple[set[str], ServerConfig | No
     """Return the names of MinIO's buckets, and its configuration if it shows that."""
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
-    from replication.regions.s3_endpoints.endpoint_client import Access, open_client
-    from replication.regions.s3_endpoints.errors import translated
+    from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
+    from replication.regions.s3_endpoints.errors import translate_errors
 
-    access = Access(
+    access = EndpointConfig(
         endpoint=endpoint,
         signing_region=spec.signing_region,
         addressing="path",
@@ -92,7 +92,7 @@ def _read_minio(spec: Order, endpoint: str) -> tuple[set[str], ServerConfig | No
         secret_key=spec.secret_key,
     )
     try:
-        with translated(endpoint):
+        with translate_errors(endpoint):
             answer = open_client(access).list_buckets()
     except (PeerError, EventRefused) as error:
         raise ControlError(f"MinIO's buckets cannot be listed. {error.message}") from None

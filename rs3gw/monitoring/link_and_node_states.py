@@ -36,7 +36,7 @@ def link_facts(
         return status.lane.destination_kind, status.lane.destination
 
     ordered = sorted(statuses, key=link_of)
-    blocked, paused = failures.blocked_links(), region_pauses.current()
+    blocked, paused = failures.blocked_links(), region_pauses.current_pauses()
     links = [
         _link(*key, list(group), blocked.get(key, STILL_TRIED))
         for key, group in groupby(ordered, key=link_of)

@@ -45,7 +45,7 @@ class SiteHealth:
 
 
 def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
-    lags = freshness.of_buckets(bucket.name for bucket in buckets)
+    lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
     # It is not notified of a fail-over, so load balancers must not send it writes.
     unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]

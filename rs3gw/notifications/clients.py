@@ -58,7 +58,7 @@ class _Endpoint:
 
     def checked_address(self) -> str:
         """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
-        allowed = addresses.allowed(self.host, self.port, called=self.host)
+        allowed = addresses.resolve_allowed(self.host, self.port, called=self.host)
         host = self.host if self.has_tls else allowed[0]
         if len(allowed) > 1 and not self.has_tls:
             with webhook.connect_to_any(allowed, self.port) as sock:

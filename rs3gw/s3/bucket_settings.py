@@ -184,5 +184,5 @@ def _parse_settings(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
     return replace(
         config,
         is_open=is_open,
-        read_through_from=allowed_buckets.sources_of(bucket.name, bucket.owner),
+        read_through_from=allowed_buckets.source_regions(bucket.name, bucket.owner),
     )

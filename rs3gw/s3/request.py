@@ -248,7 +248,7 @@ class S3Request:
         if entry is None and not self.is_behind and read_repair.seek_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None or entry.headers.imported:
-            entry = read_through.seek(
+            entry = read_through.find_at_source(
                 bucket,
                 key,
                 is_stored=self.method not in routes.READS,
@@ -257,7 +257,7 @@ class S3Request:
             )
         is_missing = entry is None or (entry.is_delete_marker and version_id is None)
         if is_missing and self.method in routes.READS and self.settings.read_through_from:
-            entry, self.served_from, silent = remote_reads.find(
+            entry, self.served_from, silent = remote_reads.find_remote_version(
                 self.settings.read_through_from, bucket, key, version_id
             )
             named = {"x-rs3gw-served-from": self.served_from, "x-rs3gw-unreachable": silent}

@@ -15,7 +15,7 @@ from replication.models import BucketReplicationConfig
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.grants import earlier_rules
 from replication.regions.grants.core import ROOT
-from replication.regions.grants.earlier_rules import EarlierRule
+from replication.regions.grants.earlier_rules import LegacyRule
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -32,11 +32,11 @@ class _Route(NamedTuple):
 
 def checks() -> list[Check]:
     try:
-        rules = list(earlier_rules.find())
+        rules = list(earlier_rules.find_legacy_rules())
         granted = [
             _Route(rule.owner, rule.region, rule.name, rule.bucket, rule.target_bucket)
             for rule in rules
-            if rule.earns_grant
+            if rule.qualifies_for_grant
         ]
     except DatabaseError:
         # The tables of release 0.1 lack columns that the history of a bucket's name needs.
@@ -72,7 +72,7 @@ def _grant_checks(granted: Sequence[_Route]) -> Iterator[Check]:
         )
 
 
-def _refused_rule_checks(rules: Sequence[EarlierRule]) -> Iterator[Check]:
+def _refused_rule_checks(rules: Sequence[LegacyRule]) -> Iterator[Check]:
     for rule in rules:
         if rule.status is BucketStatus.OTHER_OWNER:
             yield Check(

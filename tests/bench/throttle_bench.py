@@ -129,11 +129,11 @@ def send_to_s3(port, number):
     """Be a lane to an S3 endpoint: write objects without end."""
     from replication.log.sending import throttling
     from replication.models import Lane
-    from replication.regions.s3_endpoints.endpoint_client import Access, open_client
+    from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
     from replication.regions.s3_endpoints.reader import RangeReader
 
     keys = {"access_key": "bench", "secret_key": "bench"}
-    access = Access(
+    access = EndpointConfig(
         endpoint=f"http://127.0.0.1:{port}", signing_region=REGION, addressing="path", **keys
     )
     client = open_client(access)

@@ -84,7 +84,7 @@ class Command(ReportCommand):
         self.show(settled, [f"{record.bucket}/{record.key} is {value} now."])
 
     def _resolve_many(self, options: dict[str, Any]) -> None:
-        result = resolving.settle_many(
+        result = resolving.resolve_conflicts(
             bucket=get_bucket(options["bucket"]),
             prefix=options["prefix"],
             rule=options["keep"],

@@ -61,7 +61,7 @@ class Command(ReportCommand):
                 "value."
             )
         if action == "schedule":
-            self._schedule(report_exchange.partner(other), value, targets)
+            self._schedule(report_exchange.require_partner(other), value, targets)
         elif any(targets.values()):
             raise CommandError("Targets are set with: rs3gw drill schedule INTERVAL")
         elif action == "list":
@@ -69,9 +69,9 @@ class Command(ReportCommand):
         elif action == "show":
             self._report(value)
         elif action == "stop":
-            self._report(drills.stop(report_exchange.partner(other), author=AUTHOR).name)
+            self._report(drills.stop(report_exchange.require_partner(other), author=AUTHOR).name)
         else:
-            name = drills.start(report_exchange.partner(other), author=AUTHOR).name
+            name = drills.start(report_exchange.require_partner(other), author=AUTHOR).name
             if self._report(name, waits=True).state != drills.PASSED:
                 raise CommandError("The drill did not pass.")
 

@@ -55,24 +55,26 @@ class Command(ReportCommand):
         add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        other, action = report_exchange.partner(options["other_region"]), options["action"]
+        other, action = report_exchange.require_partner(options["other_region"]), options["action"]
         if action == "promote":
             self._promote(other, options)
         elif options["region"] or options["force"] or (action and options["buckets"]):
             raise CommandError("Only promote takes a region, --buckets and --force.")
         elif action:
             operator_steps.STEPS[action](other, author=AUTHOR)
-        current = takeover_plan.make(other, options["buckets"], asks=not action)
+        current = takeover_plan.build_plan(other, options["buckets"], asks=not action)
         self.show(asdict(current), [] if action == "promote" else _lines(current))
 
     def _promote(self, other: str, options: dict[str, Any]) -> None:
         region, buckets, force = options["region"], options["buckets"], options["force"]
         if not region:
             raise CommandError("Name the new main site: rs3gw failover promote REGION")
-        operator_steps.require_own(region)
-        preview = takeover_plan.make(other, buckets)
+        operator_steps.require_local_region(region)
+        preview = takeover_plan.build_plan(other, buckets)
         self.progress(*_lines(preview))
-        shown = [row.bucket for row in operator_steps.check(preview, buckets, force=force)]
+        shown = [
+            row.bucket for row in operator_steps.check_promotion(preview, buckets, force=force)
+        ]
         if not options["yes"]:
             if self.is_json or not sys.stdin.isatty():
                 raise CommandError("Cannot ask for confirmation. Add --yes.")
@@ -86,8 +88,8 @@ class Command(ReportCommand):
         shown, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
         while clock.monotonic() < deadline:
             now = main_sites.find(other, ordered.bucket)
-            status = takeover_plan.status_of(now, other)
-            if now is None or not (now.is_under_way or now.main_now == ordered.main):
+            status = takeover_plan.describe_status(now, other)
+            if now is None or not (now.is_under_way or now.current_main == ordered.main):
                 raise CommandError(status)
             if status != shown:
                 self.progress(shown := status)

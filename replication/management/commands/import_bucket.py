@@ -129,12 +129,12 @@ def _lines(jobs: Iterable[CopyJob]) -> Iterator[str]:
         for cause, count in sorted(job.causes.items()):
             keys = [example["key"] for example in job.sample if example["cause"] == cause]
             yield f"{job.bucket}: {count} {cause}, such as {keys[:3]}"
-        if advice := import_jobs.advice_of(job):
+        if advice := import_jobs.operator_advice(job):
             yield f"{job.bucket}: {advice}"
 
 
 def _is_copying(job: CopyJob) -> bool:
-    return job.state == "running" and not import_jobs.advice_of(job)
+    return job.state == "running" and not import_jobs.operator_advice(job)
 
 
 def _wait(job: CopyJob) -> None:

@@ -14,7 +14,7 @@ class Command(ReportCommand):
     )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        links = canaries.settled_links()
+        links = canaries.link_statuses_after_grace()
         lines = []
         for link in links:
             status = "in sync" if link.truth.is_in_sync else "not known to be in sync"

@@ -36,21 +36,21 @@ STRATEGIES = {
 }
 
 
-def _pairs(values: Mapping[str, str]) -> str:
+def _format_pairs(values: Mapping[str, str]) -> str:
     return ", ".join(f"{name}={value}" for name, value in sorted(values.items()))
 
 
 # The compared properties: label, name in `describe_value`, and formatter.
-FACTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
+COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("Size", "size_bytes", format_bytes),
     ("ETag", "etag", str),
     ("Type", "content_type", str),
-    ("Metadata", "metadata", _pairs),
-    ("Tags", "tags", _pairs),
+    ("Metadata", "metadata", _format_pairs),
+    ("Tags", "tags", _format_pairs),
 )
 
 
-def sides(record: ConflictRecord) -> list[dict[str, Any]]:
+def compared_writes(record: ConflictRecord) -> list[dict[str, Any]]:
     """Return the writes of a conflict, the earliest first, with a `label` and their `facts`."""
     writes = [resolving.describe_value(record, value) for value in record.values.all()]
     regions = {write["region"] for write in writes}
@@ -64,7 +64,7 @@ def sides(record: ConflictRecord) -> list[dict[str, Any]]:
                 "text": show(write[name]) or "none",
                 "differs": any(other[name] != write[name] for other in arrived),
             }
-            for label, name, show in FACTS
+            for label, name, show in COMPARED_FIELDS
             if any(other[name] for other in arrived)
         ]
     return writes
@@ -93,18 +93,18 @@ def undoing_write(record: ConflictRecord) -> str:
     return f"{now.actor}.{now.seq}" if is_back else ""
 
 
-def places(record: ConflictRecord) -> list[dict[str, str]]:
+def served_versions(record: ConflictRecord) -> list[dict[str, str]]:
     """Return what each node and region serves now, by the names of the writes."""
     try:
         summary = summarise(trace(TraceQuery(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
-    labels = {side["write"]: f"The version of {side['label']}" for side in sides(record)}
+    labels = {side["write"]: f"The version of {side['label']}" for side in compared_writes(record)}
     if record.settled_order:
         _, actor, seq = record.settled_order
         labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"
     if undoing := undoing_write(record):
-        labels[undoing] = f"{labels[resolving.shown_write(record)]} (decision undone)"
+        labels[undoing] = f"{labels[resolving.winning_write(record)]} (decision undone)"
     rows = []
     for place in (*summary.nodes, *summary.regions):
         text, tone = place.state, place.tone
@@ -172,7 +172,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         """Show the writes side by side, what differs, and the decision."""
         record = self._record(request, object_id)
-        writes = sides(record)
+        writes = compared_writes(record)
         context: dict[str, Any] = {
             "title": heading(writes),
             "record": record,
@@ -188,7 +188,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             loser = next((side for side in writes if not side["is_shown"]), writes[0])
             context |= {
                 "loser": loser,
-                "free_key": resolving.free_key(record.bucket, record.key, loser["label"]),
+                "free_key": resolving.unused_key(record.bucket, record.key, loser["label"]),
                 "similar": list(resolving.count_similar(record).items()),
             }
         may_read = request.user.has_perm("storage.change_objectversion")
@@ -206,7 +206,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     def served(self, request: HttpRequest, pk: int) -> HttpResponse:
         """Show what every node and region serves now; the page loads this part afterwards."""
-        context = {"places": places(self._record(request, pk))}
+        context = {"places": served_versions(self._record(request, pk))}
         return respond(request, "replication/served.html", context)
 
     def keep(self, request: HttpRequest, pk: int) -> HttpResponse:
@@ -238,7 +238,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         if data["standing"] != str(record.is_standing):
             raise ControlError("Someone decided this conflict in the meantime. Check it again.")
         is_both = data["write"] == BOTH
-        write = resolving.shown_write(record) if is_both else data["write"]
+        write = resolving.winning_write(record) if is_both else data["write"]
         others_to = data["others_to"] if is_both else ""
         if is_both and not others_to:
             raise ControlError("Enter the key under which to keep the other version.")
@@ -248,11 +248,11 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         messages.success(request, "Decided. Every node will serve this version.")
         if not rule:
             return
-        result = resolving.settle_many(
+        result = resolving.resolve_conflicts(
             bucket=record.bucket,
             prefix=data["scope"],
             rule=rule,
-            limit=resolving.MANY_MAX,
+            limit=resolving.BULK_CONFLICTS_MAX,
             includes_decided=True,
             keeps_others=is_both,
             author=author,
@@ -269,7 +269,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         done = 0
         for record in queryset.filter(is_standing=True).select_related("bucket"):
             try:
-                value = resolving.find_value(record, resolving.shown_write(record))
+                value = resolving.find_value(record, resolving.winning_write(record))
                 resolving.keep_value(record=record, value=value, author=request.user.get_username())
                 done += 1
             except Rs3gwError as error:

@@ -17,7 +17,7 @@ from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.regions.conflicts import resolving
 from replication.regions.conflicts.core import Line
-from replication.regions.conflicts.resolving import MANY_MAX, Texts
+from replication.regions.conflicts.resolving import BULK_CONFLICTS_MAX, TextDiff
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
     Data,
@@ -98,7 +98,7 @@ class SettleManySerializer(Serializer):
     rule = serializers.CharField(
         default="newest", help_text="Which write is kept: newest, oldest, largest, region NAME, ..."
     )
-    limit = serializers.IntegerField(default=100, min_value=1, max_value=MANY_MAX)
+    limit = serializers.IntegerField(default=100, min_value=1, max_value=BULK_CONFLICTS_MAX)
     includes_decided = serializers.BooleanField(
         default=False, help_text="Include current conflicts that a strategy has decided."
     )
@@ -130,7 +130,7 @@ LineSerializer = serializer_of(
     text="The line; for a gap, the number of omitted lines.",
 )
 DifferenceSerializer = serializer_of(
-    Texts,
+    TextDiff,
     "Difference",
     problem="Why there is nothing to compare; may be empty.",
     is_cut="There are more lines.",
@@ -185,14 +185,14 @@ class ConflictViewSet(ReadOnlyViewSet):
     def settle(self, request: Request, data: Data) -> Any:
         """Settle the conflicts of a bucket that wait for a person, up to a limit."""
         bucket = selectors.get_bucket(data.pop("bucket"))
-        matching = resolving.conflicts_in(
+        matching = resolving.unresolved_conflicts(
             bucket, data["prefix"], includes_decided=data["includes_decided"]
         )
         count = matching.count()
         if data.pop("is_dry_run"):
-            result = resolving.Settled(done=0, failed=(), has_more=count > data["limit"])
+            result = resolving.BulkResolution(done=0, failed=(), has_more=count > data["limit"])
         else:
-            result = resolving.settle_many(
+            result = resolving.resolve_conflicts(
                 bucket=bucket, **data, author=request.user.get_username()
             )
         failed = [{"key": key, "reason": reason} for key, reason in result.failed]

@@ -25,11 +25,11 @@ class Line:
     text: str
 
 
-def difference(old: Sequence[str], new: Sequence[str]) -> list[Line]:
+def diff_lines(old: Sequence[str], new: Sequence[str]) -> list[Line]:
     """Return all lines of both texts, each marked with where it is."""
-    head = _equal_lines(old, new)
-    tail = _equal_lines(old[head:][::-1], new[head:][::-1])
-    middle = _changed_middle(old[head : len(old) - tail], new[head : len(new) - tail])
+    head = _common_prefix_length(old, new)
+    tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
+    middle = _diff_middle(old[head : len(old) - tail], new[head : len(new) - tail])
     return [
         *(Line("same", text) for text in old[:head]),
         *middle,
@@ -37,7 +37,7 @@ def difference(old: Sequence[str], new: Sequence[str]) -> list[Line]:
     ]
 
 
-def _equal_lines(old: Sequence[str], new: Sequence[str]) -> int:
+def _common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
     count = 0
     for one, other in zip(old, new, strict=False):
         if one != other:
@@ -46,7 +46,7 @@ def _equal_lines(old: Sequence[str], new: Sequence[str]) -> int:
     return count
 
 
-def _changed_middle(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
+def _diff_middle(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
     if len(old) * len(new) > CELLS_MAX:
         yield from (Line("old", text) for text in old)
         yield from (Line("new", text) for text in new)
@@ -75,7 +75,7 @@ def _common_lengths(old: Sequence[str], new: Sequence[str]) -> list[list[int]]:
     return table
 
 
-def shortened(lines: Sequence[Line]) -> list[Line]:
+def collapse_unchanged(lines: Sequence[Line]) -> list[Line]:
     """Return the changed lines with a few around them, and gaps for the others."""
     changed = [index for index, line in enumerate(lines) if line.kind != "same"]
     near = {
@@ -94,7 +94,7 @@ def shortened(lines: Sequence[Line]) -> list[Line]:
     return [*kept, Line("gap", str(left_out))] if left_out else kept
 
 
-def rule_like(chosen: int, values: Sequence[Candidate]) -> str:
+def rule_that_picks(chosen: int, values: Sequence[Candidate]) -> str:
     """Return a rule of `conflict_preferences` that picks `values[chosen]`; "" if none does."""
     kept = values[chosen]
     others = [value for index, value in enumerate(values) if index != chosen]
@@ -109,7 +109,7 @@ def rule_like(chosen: int, values: Sequence[Candidate]) -> str:
     return ""
 
 
-def folders_of(key: str, count_max: int = 3) -> list[str]:
+def parent_prefixes(key: str, count_max: int = 3) -> list[str]:
     """Return the prefixes that a key has in common with others near it, the longest first.
 
     The last one is "", which stands for the whole bucket.

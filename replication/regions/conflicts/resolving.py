@@ -21,11 +21,11 @@ from replication.log.writes.object_writes import copy_object, write_conflict_win
 from replication.log.writes.quorum_reads import entries_of
 from replication.regions.conflicts.core import (
     Line,
-    difference,
-    folders_of,
+    collapse_unchanged,
+    diff_lines,
     key_for_loser,
-    rule_like,
-    shortened,
+    parent_prefixes,
+    rule_that_picks,
 )
 from replication.regions.region_endpoints import STRATEGY, StrategyQuery
 from rs3gw.common import clock, hlc, identity
@@ -38,8 +38,8 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState, ConflictValue
 
 SETTING = "conflict_resolution"
-MANY_MAX = 1000
-MANY_SECONDS_MAX = 20.0
+BULK_CONFLICTS_MAX = 1000
+BULK_SECONDS_MAX = 20.0
 TEXT_BYTES_MAX = 64 * 1024
 LINES_MAX = 500
 COUNTED_MAX = 10_000
@@ -116,7 +116,7 @@ def find_value(record: ConflictRecord, name: str) -> ConflictValue:
     return values[name]
 
 
-def shown_write(record: ConflictRecord) -> str:
+def winning_write(record: ConflictRecord) -> str:
     """Return the name of the write that readers see, or saw before a decision."""
     return f"{record.winner_actor}.{record.winner_seq}"
 
@@ -150,7 +150,7 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
     headers = None if entry is None else entry.headers
     return {
         "write": str(value),
-        "is_shown": str(value) == shown_write(record),
+        "is_shown": str(value) == winning_write(record),
         "is_here": entry is not None,
         "is_delete": entry is not None and is_delete(entry),
         "written_at": clock.from_ms(hlc.physical_ms(value.hlc)),
@@ -231,7 +231,7 @@ def _require_bodies(entry: Entry) -> None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Settled:
+class BulkResolution:
     """The result of settling many conflicts; `failed` has the key and reason of each failure."""
 
     done: int
@@ -239,7 +239,7 @@ class Settled:
     has_more: bool
 
 
-def conflicts_in(
+def unresolved_conflicts(
     bucket: Bucket, prefix: str, *, includes_decided: bool
 ) -> QuerySet[ConflictRecord]:
     """Return a bucket's unsettled conflicts below a prefix, the oldest first.
@@ -254,7 +254,7 @@ def conflicts_in(
     return records.order_by("pk").select_related("bucket")
 
 
-def settle_many(  # noqa: PLR0913  (the fields of the request)
+def resolve_conflicts(  # noqa: PLR0913  (the fields of the request)
     *,
     bucket: Bucket,
     prefix: str = "",
@@ -263,22 +263,24 @@ def settle_many(  # noqa: PLR0913  (the fields of the request)
     includes_decided: bool = False,
     keeps_others: bool = False,
     author: str,
-) -> Settled:
+) -> BulkResolution:
     """Settle up to `limit` conflicts below a prefix by a rule such as `largest`, oldest first.
 
     With `keeps_others`, the losing values are kept under other keys.
 
     Raises:
         BadRule: The rule cannot be read.
-        ControlError: The limit is not between 1 and `MANY_MAX`.
+        ControlError: The limit is not between 1 and `BULK_CONFLICTS_MAX`.
     """
-    if not 1 <= limit <= MANY_MAX:
-        raise ControlError(f"Decide 1 to {MANY_MAX} conflicts at once.")
+    if not 1 <= limit <= BULK_CONFLICTS_MAX:
+        raise ControlError(f"Decide 1 to {BULK_CONFLICTS_MAX} conflicts at once.")
     parse_rule(rule)
-    records = list(conflicts_in(bucket, prefix, includes_decided=includes_decided)[: limit + 1])
+    records = list(
+        unresolved_conflicts(bucket, prefix, includes_decided=includes_decided)[: limit + 1]
+    )
     failed: list[tuple[str, str]] = []
     done = 0
-    deadline = clock.monotonic() + MANY_SECONDS_MAX
+    deadline = clock.monotonic() + BULK_SECONDS_MAX
     for record in records[:limit]:
         if clock.monotonic() > deadline:
             break
@@ -290,11 +292,11 @@ def settle_many(  # noqa: PLR0913  (the fields of the request)
         except Rs3gwError as error:
             failed.append((record.key, error.message))
     has_more = len(records) > done + len(failed)
-    return Settled(done=done, failed=tuple(failed), has_more=has_more)
+    return BulkResolution(done=done, failed=tuple(failed), has_more=has_more)
 
 
 @dataclass(frozen=True, slots=True)
-class Texts:
+class TextDiff:
     """The first `LINES_MAX` lines of a diff, or the `problem` that prevents one."""
 
     lines: Sequence[Line] = ()
@@ -302,19 +304,19 @@ class Texts:
     is_cut: bool = False
 
 
-def compare_texts(old: ConflictValue, new: ConflictValue) -> Texts:
+def compare_texts(old: ConflictValue, new: ConflictValue) -> TextDiff:
     """Return how two writes of a conflict differ, when both are small texts."""
     try:
-        texts = [_lines_of(read_value(value)) for value in (old, new)]
+        texts = [_read_text_lines(read_value(value)) for value in (old, new)]
     except Rs3gwError as error:
-        return Texts(problem=error.message)
-    lines = shortened(difference(*texts))
+        return TextDiff(problem=error.message)
+    lines = collapse_unchanged(diff_lines(*texts))
     if not any(line.kind in ("old", "new") for line in lines):
-        return Texts(problem="Both versions contain the same text.")
-    return Texts(lines=lines[:LINES_MAX], is_cut=len(lines) > LINES_MAX)
+        return TextDiff(problem="Both versions contain the same text.")
+    return TextDiff(lines=lines[:LINES_MAX], is_cut=len(lines) > LINES_MAX)
 
 
-def _lines_of(entry: Entry) -> list[str]:
+def _read_text_lines(entry: Entry) -> list[str]:
     """Return the lines of a small text; raises `Rs3gwError` for other or unreadable objects."""
     if is_delete(entry):
         return []
@@ -336,8 +338,10 @@ def count_similar(record: ConflictRecord) -> dict[str, int]:
     The nearest folder comes first. A folder that adds no conflict is left out.
     """
     counts: dict[str, int] = {}
-    for prefix in folders_of(record.key):
-        others = conflicts_in(record.bucket, prefix, includes_decided=True).exclude(pk=record.pk)
+    for prefix in parent_prefixes(record.key):
+        others = unresolved_conflicts(record.bucket, prefix, includes_decided=True).exclude(
+            pk=record.pk
+        )
         count = others[:COUNTED_MAX].count()
         if count > max(counts.values(), default=0):
             counts[prefix] = count
@@ -349,7 +353,7 @@ def rule_of_choice(record: ConflictRecord, write: str) -> str:
     chosen = find_value(record, write)
     values = list(record.values.select_related("record"))
     candidates = [conflict_strategies.candidate_of(read_value(value)) for value in values]
-    rule = rule_like(values.index(chosen), candidates)
+    rule = rule_that_picks(values.index(chosen), candidates)
     if not rule:
         raise ControlError(
             "No rule can repeat this choice for other conflicts. Decide them one by one."
@@ -357,7 +361,7 @@ def rule_of_choice(record: ConflictRecord, write: str) -> str:
     return rule
 
 
-def free_key(bucket: Bucket, key: str, label: str) -> str:
+def unused_key(bucket: Bucket, key: str, label: str) -> str:
     """Return an unused key that resembles the given one, or raise `ControlError`."""
     for number in range(1, NAMES_MAX + 1):
         candidate = key_for_loser(key, label, number)
@@ -379,7 +383,7 @@ def undo_decision(*, record: ConflictRecord, author: str) -> Entry:
     """
     if not can_undo(record):
         raise StaleEdit
-    return keep_value(record=record, value=find_value(record, shown_write(record)), author=author)
+    return keep_value(record=record, value=find_value(record, winning_write(record)), author=author)
 
 
 def can_undo(record: ConflictRecord) -> bool:

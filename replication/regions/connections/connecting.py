@@ -25,7 +25,7 @@ from replication.regions.connections.region_writes import (
     save_s3_region,
 )
 from replication.regions.core.pairing_tokens import PairingToken
-from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
+from replication.regions.core.region_checks import Check, Verdict, clock_check, worst_verdict
 from replication.regions.region_endpoints import CHECK_INVITATION, INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.rules import destination_checks
@@ -48,7 +48,7 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
     else:
         checks = _check_nodes(region)
         if any(check.name == "endpoint" and check.verdict is Verdict.OK for check in checks):
-            checks += destination_checks.of_region(region.name)
+            checks += destination_checks.check_region_buckets(region.name)
     test = _save_test(region, [check.to_json() for check in checks], author=author)
     if verdict_of(test) is not Verdict.FAILED:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
@@ -68,7 +68,7 @@ def _save_test(
 
 def verdict_of(test: RegionTest) -> Verdict:
     """Return the worst verdict of a test's checks."""
-    return worst(check["verdict"] for check in test.checks)
+    return worst_verdict(check["verdict"] for check in test.checks)
 
 
 def _check_s3(region: ReplicationRegion, bucket_names: list[str]) -> list[Check]:
@@ -76,7 +76,7 @@ def _check_s3(region: ReplicationRegion, bucket_names: list[str]) -> list[Check]
     from replication.regions.s3_endpoints import connection_test, endpoint_connection
 
     return connection_test.check_region(
-        endpoint_connection.accesses_of(region, timeout_seconds=TIMEOUT_SECONDS),
+        endpoint_connection.endpoint_configs(region, timeout_seconds=TIMEOUT_SECONDS),
         bucket_names or [f"{connection_test.CANARY_KEY}-{secrets.token_hex(6)}"],
         creates_buckets=region.creates_buckets,
     )
@@ -159,7 +159,7 @@ class RegionDraft:
         return secretbox.seal(json.dumps(asdict(self)).encode(), purpose=DRAFT_PURPOSE)
 
 
-def open_draft(sealed: str) -> RegionDraft | None:
+def unseal_draft(sealed: str) -> RegionDraft | None:
     """Return the draft that `seal` wrote, None for any other text."""
     try:
         values = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
@@ -169,7 +169,7 @@ def open_draft(sealed: str) -> RegionDraft | None:
     return RegionDraft(**{**values, **lists, "options": S3Options(**values["options"])})
 
 
-def try_region(draft: RegionDraft) -> list[Check]:
+def check_draft(draft: RegionDraft) -> list[Check]:
     """Test a region before it is saved; this removes its objects and does not use up a token.
 
     Raises:
@@ -195,7 +195,7 @@ def _check_invitation(token: PairingToken) -> list[Check]:
     """Check a token without using it up, and then the other nodes of its region."""
     result = partial(Check, name="invitation", title=f"Invitation of {token.region}")
     try:
-        answer = call(pairing.inviter_of(token), CHECK_INVITATION, None)
+        answer = call(pairing.inviter_client(token), CHECK_INVITATION, None)
     except cluster_transport.PeerRefused as error:
         used = "it refuses the token, which was used or has expired"
         failed = result(

@@ -16,7 +16,12 @@ from replication.log.sending import event_transport
 from replication.models import PairingInvite, ReplicationRegion
 from replication.regions import pairing_keys, share_agreements
 from replication.regions.connections import region_writes
-from replication.regions.core.pairing_tokens import ENDPOINTS_MAX, BadToken, Keys, PairingToken
+from replication.regions.core.pairing_tokens import (
+    ENDPOINTS_MAX,
+    BadToken,
+    PairingKeys,
+    PairingToken,
+)
 from replication.regions.region_endpoints import (
     INVITE_SCOPE,
     NEXT_KEY,
@@ -91,12 +96,12 @@ def accept_region(
         raise NotInvited
     key = region_writes.new_pairing_key()
     author = PairingInvite.objects.get(pk=invite_id).created_by
-    _save_region(region, endpoints[:ENDPOINTS_MAX], Keys(key), author)
+    _save_region(region, endpoints[:ENDPOINTS_MAX], PairingKeys(key), author)
     ours = share_agreements.receive_offer(region, {"shares": shares})
     return {
         "shares": ours["shares"],
         "region": settings.RS3GW_REGION,
-        "endpoints": own_endpoints(),
+        "endpoints": local_endpoints(),
         "key": secretbox.seal_with(secret, key.encode(), purpose=PURPOSE),
     }
 
@@ -114,7 +119,7 @@ def read_token(text: str) -> PairingToken:
     return token
 
 
-def inviter_of(token: PairingToken) -> cluster_transport.PeerClient:
+def inviter_client(token: PairingToken) -> cluster_transport.PeerClient:
     """Return a client for the node that made a token."""
     return cluster_transport.PeerClient(
         token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
@@ -129,9 +134,9 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     """
     token = read_token(text)
     shares = dict(share_agreements.offered_shares(token.region)[0])
-    ours = PairRequest(region=settings.RS3GW_REGION, endpoints=own_endpoints(), shares=shares)
+    ours = PairRequest(region=settings.RS3GW_REGION, endpoints=local_endpoints(), shares=shares)
     try:
-        message = call(inviter_of(token), PAIR, ours)
+        message = call(inviter_client(token), PAIR, ours)
         key = secretbox.unseal_with(token.secret, message["key"], purpose=PURPOSE).decode()
     except (BrokenAnswer, ValueError):
         raise ControlError(f"{token.region} sent an unreadable answer.") from None
@@ -139,13 +144,13 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
         raise ControlError(f"{token.region} refuses: {error.message}") from None
     except cluster_transport.PeerError as error:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
-    _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], Keys(key), author)
+    _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], PairingKeys(key), author)
     share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 
 
 def _save_region(
-    name: str, endpoints: Sequence[str], keys: Keys, author: str, *, is_enabled: bool = True
+    name: str, endpoints: Sequence[str], keys: PairingKeys, author: str, *, is_enabled: bool = True
 ) -> None:
     stored = ReplicationRegion.objects.filter(name=name).first() or ReplicationRegion()
     region_writes.save_region(
@@ -160,7 +165,7 @@ def _save_region(
     share_agreements.put_pairing(name, keys, share_agreements.offered_shares(name)[0], author)
 
 
-def own_endpoints() -> list[str]:
+def local_endpoints() -> list[str]:
     """Return the addresses at which other regions reach this region's nodes."""
     members = [node for node in cluster_selectors.members() if node.is_member or node.is_self]
     return [certificates.address_for_regions(node.address) for node in members]
@@ -182,17 +187,17 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
         call(client, NEXT_KEY, SealedKey(key=sealed))
     except cluster_transport.PeerError as error:
         raise ControlError(f"{region.name} did not accept the new key: {error.message}") from None
-    take_next_key(region.name, key, author=author)
+    accept_next_key(region.name, key, author=author)
 
 
-def take_next_key(region: str, key: str, *, author: str = "") -> None:
+def accept_next_key(region: str, key: str, *, author: str = "") -> None:
     """Accept a paired region's new key, and sign with it after `SWITCH_AFTER_MS`."""
     keys = pairing_keys.keys_of(region).rotated(key, clock.now_ms(), SWITCH_AFTER_MS)
     row = ReplicationRegion.objects.get(name=region)
     _save_region(region, row.endpoints, keys, author, is_enabled=row.is_enabled)
 
 
-def open_next_key(region: str, sealed: str) -> str:
+def unseal_next_key(region: str, sealed: str) -> str:
     """Return the key that a paired region sealed with a shared one; raises `SealError`."""
     accepted = pairing_keys.accepted_secrets(region)
     return secretbox.unseal_with_any(accepted, sealed, purpose=PURPOSE).decode()

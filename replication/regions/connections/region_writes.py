@@ -95,7 +95,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         "endpoints": list(endpoints),
         "priority": priority,
         "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
-        **region_pauses.state(current, is_enabled=is_enabled, author=author),
+        **region_pauses.pause_fields(current, is_enabled=is_enabled, author=author),
     }
     put_register(scope=REGION_SCOPE, name=name, value=value, author=author)
     return ReplicationRegion.objects.get(name=name)
@@ -127,11 +127,11 @@ def delete_region(
     for rule in rows:
         delete_rule(rule=rule, author=author)
     if region.kind == RegionKind.RS3GW:
-        share_agreements.leave(region.name, author=author)
+        share_agreements.stop_sharing(region.name, author=author)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)
-    grant_rows.end(region=region.name)
-    grant_rows.send(author=author)
+    grant_rows.end_grants_and_claims(region=region.name)
+    grant_rows.publish_unsent(author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
@@ -147,7 +147,7 @@ class S3Options:
     creates_buckets: bool = True
 
     @classmethod
-    def among(cls, values: Mapping[str, Any]) -> "S3Options":
+    def from_form_values(cls, values: Mapping[str, Any]) -> "S3Options":
         """Return the options among the values of a form."""
         return cls(**{name: values[name] for name in cls.__slots__ if name in values})
 
@@ -184,7 +184,7 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
         "signing_region": options.signing_region,
         "addressing": options.addressing,
         "creates_buckets": options.creates_buckets,
-        **region_pauses.state(current, is_enabled=is_enabled, author=author),
+        **region_pauses.pause_fields(current, is_enabled=is_enabled, author=author),
         "created_ms": previous.get("created_ms", clock.now_ms()),
     }
     put_register(scope=scope, name=register, value=value, author=author)
@@ -206,7 +206,7 @@ def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRe
             has_same_accounts=values.get("has_same_accounts"),
             author=author,
         )
-    return save_s3_region(**common, options=S3Options.among(values), author=author)
+    return save_s3_region(**common, options=S3Options.from_form_values(values), author=author)
 
 
 def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:

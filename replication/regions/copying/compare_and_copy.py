@@ -35,25 +35,25 @@ from replication.regions.copying import (
     remote_index,
     resending,
 )
-from replication.regions.copying.job_sender import send
+from replication.regions.copying.job_sender import send_parcels
 from replication.regions.copying.local_versions import Selection
 from replication.regions.core.copy_comparison import (
     MISPLACED,
     UNKNOWN_WRITE,
-    Answer,
-    Span,
-    judge,
+    ComparisonResponse,
+    KeyRange,
+    find_differences,
     unknown_writes,
 )
-from replication.regions.transforms.core.event_rewriting import route_of
+from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
-SECOND_LOOK_SECONDS = 1.0
+RECHECK_DELAY_SECONDS = 1.0
 NEWEST = 2**62
-NOTHING_LEFT = (
+EMPTY_SOURCE_ERROR = (
     "{bucket} is empty here and has {count} objects in {region}. Nothing was deleted there: "
     "this node may have lost its index. Delete the objects there if they are not needed."
 )
@@ -74,7 +74,7 @@ ADVICE = {
 class _PageComparison:
     page: local_versions.Page
     expected: Sequence[Original]
-    answer: Answer
+    answer: ComparisonResponse
     differences: Sequence[Difference]
 
     @property
@@ -93,18 +93,18 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
     selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
     if _waits_for_removal(job, selections):
         # New objects go there already, so the bucket needs its settings now.
-        send(turn, sender, local_versions.settings_of(selections[0]))
+        send_parcels(turn, sender, local_versions.bucket_setting_parcels(selections[0]))
         turn.finish("It starts again when the former copies have been removed.")
         return
     if not job.total_objects:
-        _count_all(job, selections)
+        _count_totals(job, selections)
     for index, selection in enumerate(selections):
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
-            send(turn, sender, local_versions.settings_of(selection))
+            send_parcels(turn, sender, local_versions.bucket_setting_parcels(selection))
         while turn.should_continue():
-            job.cursor_key = _compare_next(turn, sender, selection)
+            job.cursor_key = _compare_next_page(turn, sender, selection)
             turn.save()
             if not job.cursor_key:
                 break
@@ -131,23 +131,23 @@ def _selections(job: CopyJob) -> Iterator[Selection]:
 def _waits_for_removal(job: CopyJob, selections: Sequence[Selection]) -> bool:
     """Return whether a rule's copies are being removed first, so that they move with their dots."""
     rules = [rule for one in selections for rule in one.ranked if rule.name == job.rule]
-    return any(map(coverage.is_moving, rules)) and not _is_s3(job)
+    return any(map(coverage.is_relocating_copies, rules)) and not _is_s3(job)
 
 
 def _is_s3(job: CopyJob) -> bool:
     return ReplicationRegion.objects.filter(name=job.region, kind=RegionKind.S3).exists()
 
 
-def _count_all(job: CopyJob, selections: Sequence[Selection]) -> None:
+def _count_totals(job: CopyJob, selections: Sequence[Selection]) -> None:
     versions = ObjectVersion.objects.filter(bucket__in=[one.bucket.pk for one in selections])
     totals = versions.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
     job.total_objects, job.total_bytes = totals["objects"], int(totals["size"] or 0)
 
 
-def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
+def _compare_next_page(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
     """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
     job = turn.job
-    if reason := resending.refusal_of(selection.ranked[0]):
+    if reason := resending.bucket_refusal_reason(selection.ranked[0]):
         # The job is started again for this bucket when the refusal ends.
         job.note_difference(Cause.REFUSED, selection.bucket.name, "")
         job.left += 1
@@ -156,7 +156,7 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> 
     result = _compare_page(job, sender, selection)
     if result.differences and job.kind == CopyKind.VERIFY:
         # A difference that a second comparison does not find was only a change in transit.
-        clock.sleep(SECOND_LOOK_SECONDS)
+        clock.sleep(RECHECK_DELAY_SECONDS)
         again = _compare_page(job, sender, selection)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
@@ -181,7 +181,7 @@ def _is_for_failover(job: CopyJob) -> bool:
     return "failover" in job.options
 
 
-def _refills(job: CopyJob) -> bool:
+def _restores_deleted_copies(job: CopyJob) -> bool:
     """Return whether a job brings a deleted copy back; comparisons leave it deleted."""
     return job.kind == CopyKind.BACKFILL or _is_for_failover(job)
 
@@ -200,16 +200,16 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     through = NEWEST
     if job.kind == CopyKind.VERIFY:
         through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
-    expected = local_versions.of_page(selection, page, through)
-    span = Span(
+    expected = local_versions.expected_originals(selection, page, through)
+    span = KeyRange(
         after=job.cursor_key,
         until=page.until,
         through_hlc=through,
         has_same_keys=selection.has_same_keys,
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
-        refills=_refills(job),
+        refills=_restores_deleted_copies(job),
     )
-    passage = route_of(selection.ranked[0], settings.RS3GW_REGION)
+    passage = bucket_mapping(selection.ranked[0], settings.RS3GW_REGION)
     destination = remote_index.Destination(
         bucket=passage.other_bucket,
         incarnation=passage.incarnation(str(selection.bucket.incarnation)),
@@ -217,23 +217,23 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     )
     answer = remote_index.compare(sender, destination, span, expected)
     # Two buckets may be copied to one: leave out the versions of the other one.
-    stored = local_versions.stored_places([(item.actor, item.seq) for item in answer.others])
+    stored = local_versions.stored_locations([(item.actor, item.seq) for item in answer.others])
     others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}
     items = [original.item for original in expected]
     differences = [
         difference
-        for difference in judge(items, answer, known=known, written=written)
+        for difference in find_differences(items, answer, known=known, written=written)
         if difference.cause != Cause.DELETED_HERE
         or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
     ]
     if job.kind == CopyKind.VERIFY and answer.others and not _is_s3(job):
-        differences += unknown_writes(items, answer, is_known=_knows_change(written))
+        differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
     return _PageComparison(page, expected, answer, differences)
 
 
-def _knows_change(written: Mapping[int, int]) -> Callable[[int, int], bool]:
+def _known_change_predicate(written: Mapping[int, int]) -> Callable[[int, int], bool]:
     """Return a test whether a change of this region was applied here, or a member will send it."""
     members = {node.actor for node in cluster_selectors.members()}
     return lambda actor, seq: seq <= written.get(actor, 0) or actor & ~SHARD_MASK in members
@@ -249,9 +249,9 @@ def _repair(
     deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
     lacking = {item for d in page.differences for item in d.only_here}
     parcels = [original.parcel for original in page.expected if original.item in lacking]
-    if _refills(turn.job) and not _is_s3(turn.job):
-        parcels = list(map(_refilling, parcels))
-    failed = send(turn, sender, parcels)
+    if _restores_deleted_copies(turn.job) and not _is_s3(turn.job):
+        parcels = list(map(_with_refill_flag, parcels))
+    failed = send_parcels(turn, sender, parcels)
     repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
     items = [item for difference in deleted for item in difference.only_there]
     live = ObjectVersion.objects.filter(
@@ -260,11 +260,11 @@ def _repair(
     # A bucket that suddenly shows nothing has more likely lost its index than been emptied.
     if items and not live.exists():
         name, region = selection.bucket.name, turn.job.region
-        turn.set_error(NOTHING_LEFT.format(bucket=name, count=len(items), region=region))
+        turn.set_error(EMPTY_SOURCE_ERROR.format(bucket=name, count=len(items), region=region))
         return repaired, failed
-    return repaired + copy_removal.delete_again(selection, items), failed
+    return repaired + copy_removal.repeat_deletes(selection, items), failed
 
 
-def _refilling(parcel: OutgoingEvent) -> OutgoingEvent:
+def _with_refill_flag(parcel: OutgoingEvent) -> OutgoingEvent:
     event = replace(parcel.event, payload={**parcel.event.payload, REFILLS: True})
     return replace(parcel, entry=replace(parcel.entry, event=event))

@@ -19,11 +19,11 @@ from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
 from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
-    Span,
+    KeyRange,
+    checksum_of,
     is_older_change,
     item_from_json,
     item_to_json,
-    sum_of,
 )
 from replication.regions.gate import destination_buckets, protection
 from rs3gw.common import clock
@@ -43,7 +43,7 @@ _NO_PAGE = Page((), "", {})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Asker:
+class _Requester:
     """A region that asks about a bucket here.
 
     Attributes:
@@ -60,13 +60,13 @@ class _Asker:
         return entry.as_written().actor in self.writers
 
 
-def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
+def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, object]:
     """Answer another region's comparison; the request's signature proves which region asks.
 
     Raises:
         KeyError, TypeError, ValueError: The question is malformed.
     """
-    span = Span(
+    span = KeyRange(
         after=str(question["after"]),
         until=str(question["until"]),
         through_hlc=int(question["through"]),
@@ -81,22 +81,22 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
         raise ValueError(f"more than {ITEMS_MAX} items")
     name, incarnation = str(question["bucket"]), str(question["incarnation"])
     account = str(question.get("account", ""))
-    bucket = destination_buckets.destination(region, name, incarnation, account)
-    asker = _Asker(
+    bucket = destination_buckets.find_destination(region, name, incarnation, account)
+    asker = _Requester(
         writers=local_versions.writers_of(region),
         account=account,
         shares_bucket=bucket is not None and is_shared_with(region, bucket, incarnation),
     )
-    page = _NO_PAGE if bucket is None else _page(bucket, span, asker, items)
-    their_writes = dict(_written_by(asker, page, span))
+    page = _NO_PAGE if bucket is None else _read_visible_page(bucket, span, asker, items)
+    their_writes = dict(_items_written_by(asker, page, span))
     if "items" not in question:
-        return {"is_equal": not page.until and sum_of(their_writes) == (total, count)}
+        return {"is_equal": not page.until and checksum_of(their_writes) == (total, count)}
     covered = [item for item in items if not page.until or item.key <= page.until]
     # Versions return as stand-ins, which older members rule out.
     refills = span.refills and not cluster_selectors.nodes_without(stand_ins.FEATURE)
-    deleted = EMPTY_CLOCK if refills else _deleted_with_bucket(name, incarnation)
+    deleted = EMPTY_CLOCK if refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
-    lacking = set(missed) if bucket is None else _lacking(bucket, missed, asker)
+    lacking = set(missed) if bucket is None else _missing_items(bucket, missed, asker)
     others = [
         item
         for item in sorted(their_writes.keys() - set(items))
@@ -104,7 +104,7 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
         if not protection.is_locked(their_writes[item])
     ]
     shown = {item for item, entry in their_writes.items() if entry.is_latest}
-    misplaced = set() if bucket is None else _waiting_for_upgrade(lacking)
+    misplaced = set() if bucket is None else _items_waiting_for_upgrade(lacking)
     return {
         "since": span.since_hlc,
         "until": page.until,
@@ -125,7 +125,9 @@ def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:
     return any(rule.region == region for rule in rules_of(bucket.name))
 
 
-def _page(bucket: Bucket, span: Span, asker: _Asker, items: Sequence[Item]) -> Page:
+def _read_visible_page(
+    bucket: Bucket, span: KeyRange, asker: _Requester, items: Sequence[Item]
+) -> Page:
     """Return the first versions of a span. The page ends at a key that the asker may know.
 
     Raises:
@@ -146,7 +148,7 @@ def _page(bucket: Bucket, span: Span, asker: _Asker, items: Sequence[Item]) -> P
     raise ValueError("the bucket has too many objects of other writers in this range")
 
 
-def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
+def _clock_of_deleted_copy(name: str, incarnation: str) -> VectorClock:
     """Return what was deleted with a copy; comparisons miss it once the bucket is made again."""
     present = selectors.find_bucket(name)
     place = bucket_state.find_known_bucket(incarnation) if incarnation else None
@@ -155,7 +157,9 @@ def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
     return EMPTY_CLOCK if place.bucket.state == BucketState.LIVE else place.seen
 
 
-def _written_by(asker: _Asker, page: Page, span: Span) -> Iterator[tuple[Item, Entry]]:
+def _items_written_by(
+    asker: _Requester, page: Page, span: KeyRange
+) -> Iterator[tuple[Item, Entry]]:
     """Yield a region's writes in a page, up to the span's cut-off time, with their versions."""
     for entry in page.entries:
         if not span.since_hlc <= entry.hlc <= span.through_hlc or is_away(entry.placing):
@@ -169,10 +173,10 @@ def _written_by(asker: _Asker, page: Page, span: Span) -> Iterator[tuple[Item, E
                 yield local_versions.change_item(entry, change), entry
 
 
-def _lacking(bucket: Bucket, items: Sequence[Item], asker: _Asker) -> set[Item]:
-    places = local_versions.stored_places([(item.actor, item.seq) for item in items])
+def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> set[Item]:
+    places = local_versions.stored_locations([(item.actor, item.seq) for item in items])
     siblings_of = cache(lambda key: rows.read_siblings(bucket.pk, key))
-    takes_acl = destination_buckets.takes_object_acl(bucket, asker.account)
+    takes_acl = destination_buckets.accepts_object_acl(bucket, asker.account)
 
     def row_of(item: Item) -> Dot | None:
         """Return the dot under which an item's version is stored in its place, if it is."""
@@ -188,7 +192,7 @@ def _lacking(bucket: Bucket, items: Sequence[Item], asker: _Asker) -> set[Item]:
     for item in items:
         row, version = row_of(item), (item.key, item.actor, item.seq)
         if item.kind != ATTRIBUTE:
-            if row is None and _is_new(siblings_of(item.key), item, asker):
+            if row is None and _is_new_write(siblings_of(item.key), item, asker):
                 lacking.add(item)
                 versions.add(version)
         elif not takes_acl and item.detail.startswith(f"{ACL} "):
@@ -198,15 +202,15 @@ def _lacking(bucket: Bucket, items: Sequence[Item], asker: _Asker) -> set[Item]:
     return lacking
 
 
-def _waiting_for_upgrade(lacking: Collection[Item]) -> set[Item]:
+def _items_waiting_for_upgrade(lacking: Collection[Item]) -> set[Item]:
     """Return the lacking items that need a stand-in, if older members rule that out."""
     if not lacking or not cluster_selectors.nodes_without(stand_ins.FEATURE):
         return set()
-    elsewhere = local_versions.stored_places([(item.actor, item.seq) for item in lacking])
+    elsewhere = local_versions.stored_locations([(item.actor, item.seq) for item in lacking])
     return {item for item in lacking if (item.actor, item.seq) in elsewhere}
 
 
-def _is_new(siblings: Sequence[Sibling], item: Item, asker: _Asker) -> bool:
+def _is_new_write(siblings: Sequence[Sibling], item: Item, asker: _Requester) -> bool:
     """Return whether a write is new to a key: none of its values supersedes it."""
     same = [value for value in siblings if value.version_id == item.version_id]
     if item.kind == "tombstone":
@@ -223,4 +227,6 @@ def _is_new(siblings: Sequence[Sibling], item: Item, asker: _Asker) -> bool:
 
 def _has_change(row: Dot, item: Item) -> bool:
     changes = version_attributes.read(VersionDot(*row))
-    return is_older_change(item.detail, [local_versions.detail_of(change) for change in changes])
+    return is_older_change(
+        item.detail, [local_versions.attribute_detail(change) for change in changes]
+    )

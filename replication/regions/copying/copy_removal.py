@@ -5,7 +5,7 @@ deleted here. This region writes each such delete again, as a new change that su
 version, and replicates it normally.
 
 After a rule was edited, a job walks the local bucket and withdraws each copy that the old rule sent
-and no current rule sends (`event_rewriting.withdrawal`). A withdrawn copy can be
+and no current rule sends (`event_rewriting.withdrawal_event`). A withdrawn copy can be
 restored later. Versions that the other region wrote itself are kept.
 """
 
@@ -35,10 +35,14 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import local_versions
-from replication.regions.copying.job_sender import send
+from replication.regions.copying.job_sender import send_parcels
 from replication.regions.copying.local_versions import Page, Selection, parcel_of, tagged_hlc
 from replication.regions.delete_guard.delete_counts import REASON
-from replication.regions.transforms.core.event_rewriting import choose_former, place_of, withdrawal
+from replication.regions.transforms.core.event_rewriting import (
+    choose_former_rule,
+    destination_location,
+    withdrawal_event,
+)
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, commit, rows, selectors
@@ -48,17 +52,17 @@ from rs3gw.storage.versions import write_entry
 
 PAGE_ROWS = 500
 CAUSE = "left_rule"
-NOTHING = ReplicationFilter(none_of=(ReplicationFilter(),))
-HELD = (
+MATCH_NOTHING = ReplicationFilter(none_of=(ReplicationFilter(),))
+HELD_DELETES_ERROR = (
     "These are more deletes than the safety limit of {region} allows at once. Release the held "
     "deletes, or cancel this job."
 )
 
 
-def delete_again(selection: Selection, items: Sequence[Item]) -> int:
+def repeat_deletes(selection: Selection, items: Sequence[Item]) -> int:
     """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
     replicated = [item for item in items if replicates_delete(selection, item)]
-    shards = commit.run(lambda: [_delete(selection.bucket, item) for item in replicated])
+    shards = commit.run(lambda: [_write_tombstone(selection.bucket, item) for item in replicated])
     for shard in {shard for shard in shards if shard is not None}:
         notifier.notify(shard)
     return len({item.key for item in replicated})
@@ -77,7 +81,7 @@ def replicates_delete(selection: Selection, item: Item) -> bool:
     return selection.parcel(event) is not None
 
 
-def _delete(bucket: Bucket, item: Item) -> int | None:
+def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
     """Write a tombstone unless the version exists again; return the event's shard."""
     shard = clock_shards.shard_of(bucket.name, item.key)
     # This locks the key until the transaction ends.
@@ -103,7 +107,7 @@ def _delete(bucket: Bucket, item: Item) -> int | None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Copies(Selection):
+class _FormerCopies(Selection):
     """The copies of a bucket that `former` rules have sent.
 
     With `shows_newest` (an S3 endpoint), the region has a copy of each key's newest state, and
@@ -114,7 +118,7 @@ class _Copies(Selection):
     shows_newest: bool
 
 
-def snapshot(rule: Rule) -> dict[str, object]:
+def serialize_rule(rule: Rule) -> dict[str, object]:
     """Return a rule in the form that is stored with a job."""
     names = ("name", "bucket", "region", "since_hlc", "places_since_ms")
     return {**rule.to_json(), **{name: getattr(rule, name) for name in names}}
@@ -143,16 +147,16 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
     if bucket is None:
         turn.finish()
         return
-    copies = _copies(job, bucket)
+    copies = _former_copies(job, bucket)
     if not job.total_objects:
         job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
     while turn.should_continue():
         if _has_held_deletes(job):
-            turn.set_error(HELD.format(region=job.region))
+            turn.set_error(HELD_DELETES_ERROR.format(region=job.region))
             return
         page = local_versions.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
         parcels = list(_withdrawals(copies, page))
-        failed = send(turn, sender, parcels)
+        failed = send_parcels(turn, sender, parcels)
         if any(REASON in answer for answer in failed.values()):
             # The region holds these deletes. They are sent again when an operator releases them.
             continue
@@ -176,7 +180,7 @@ def _has_held_deletes(job: CopyJob) -> bool:
     return held.filter(node_id=here, region=job.region, bucket=job.bucket).exists()
 
 
-def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
+def _backfill_new_target(job: CopyJob, copies: _FormerCopies) -> None:
     """Copy objects to their new place, if the rule's target has changed."""
     for rule in copies.ranked:
         has_moved = any(
@@ -190,10 +194,10 @@ def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
             start(order, "the rule's destination has changed", restart=True)
 
 
-def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
+def _former_copies(job: CopyJob, bucket: Bucket) -> _FormerCopies:
     rules = BucketReplicationConfig.in_effect.filter(region__name=job.region, bucket=job.bucket)
     region = ReplicationRegion.objects.get(name=job.region)
-    return _Copies(
+    return _FormerCopies(
         bucket=bucket,
         former=[replace(rule, is_enabled=True) for rule in former_rules(job)],
         ranked=sort_by_priority(rule.to_rule() for rule in rules.select_related("region")),
@@ -202,11 +206,11 @@ def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
     )
 
 
-def _withdrawals(copies: _Copies, page: Page) -> Iterator[OutgoingEvent]:
+def _withdrawals(copies: _FormerCopies, page: Page) -> Iterator[OutgoingEvent]:
     """Yield the events that withdraw the copies of a page."""
     for _, of_key in groupby(page.entries, lambda entry: entry.key):
         versions = [entry for entry in of_key if not entry.is_tombstone]
-        sent = [(entry, _sent_by(copies, entry)) for entry in versions]
+        sent = [(entry, _former_rule_of(copies, entry)) for entry in versions]
         withdrawn = [(entry, rule) for entry, rule in sent if rule is not None]
         withdraws_newest = any(entry.is_latest for entry, _ in withdrawn)
         if copies.shows_newest and not withdraws_newest:
@@ -220,21 +224,21 @@ def _withdrawals(copies: _Copies, page: Page) -> Iterator[OutgoingEvent]:
             event = entries.event_from_entry(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
-            event = withdrawal(event, decided, hides_older=hides_older)
+            event = withdrawal_event(event, decided, hides_older=hides_older)
             yield parcel_of(event, _removal_rule(copies, rule, entry.key))
 
 
-def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
+def _former_rule_of(copies: _FormerCopies, entry: Entry) -> Rule | None:
     """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
     event = entries.event_from_entry(
         entry, copies.bucket, origin_region=copies.region_of(entry.actor)
     )
-    return choose_former(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
+    return choose_former_rule(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
 
 
-def _removal_rule(copies: _Copies, rule: Rule, key: str) -> Rule:
+def _removal_rule(copies: _FormerCopies, rule: Rule, key: str) -> Rule:
     """Return a rule that removes copies, except of objects that match a current rule."""
-    place = place_of(rule, key)
-    same = [one.filter for one in copies.ranked if place_of(one, key) == place]
-    present = ReplicationFilter(any_of=tuple(same)) if same else NOTHING
+    place = destination_location(rule, key)
+    same = [one.filter for one in copies.ranked if destination_location(one, key) == place]
+    present = ReplicationFilter(any_of=tuple(same)) if same else MATCH_NOTHING
     return replace(rule, filter=present, on_exit=OnExit.REMOVE)

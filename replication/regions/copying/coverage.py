@@ -27,7 +27,7 @@ class Coverage(Enum):
     NOT_COPIED = auto()
 
 
-def of_rules(rules: Iterable[Rule]) -> dict[str, Coverage]:
+def coverage_by_rule(rules: Iterable[Rule]) -> dict[str, Coverage]:
     """Return the coverage of each rule, by name."""
     # Most rules have only a copy job that left nothing.
     is_over = Q(kind=CopyKind.BACKFILL, state=JobState.DONE, left=0)
@@ -35,12 +35,12 @@ def of_rules(rules: Iterable[Rule]) -> dict[str, Coverage]:
     for job in CopyJob.objects.filter(kind__in=_KINDS).exclude(is_over).defer("sample"):
         jobs[job.region, job.bucket].append(job)
     return {
-        rule.name: _of_rule(rule, [*jobs[rule.region, rule.bucket], *jobs[rule.region, ""]])
+        rule.name: _rule_coverage(rule, [*jobs[rule.region, rule.bucket], *jobs[rule.region, ""]])
         for rule in rules
     }
 
 
-def _of_rule(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
+def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     if any(_removes_former_copies(job, rule) for job in jobs):
         return Coverage.NOT_COPIED
     first = next((j for j in jobs if j.kind == CopyKind.BACKFILL and j.rule == rule.name), None)
@@ -58,9 +58,9 @@ def _of_rule(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     return Coverage.WITH_GAPS if has_copied else Coverage.NOT_COPIED
 
 
-def may_be_misplaced(rules: Sequence[Rule]) -> frozenset[str]:
+def rules_with_misplaced_copies(rules: Sequence[Rule]) -> frozenset[str]:
     """Return the rules whose older objects may still be only in a former destination, by name."""
-    covered = of_rules(rules)
+    covered = coverage_by_rule(rules)
     waiting = [rule for rule in rules if covered[rule.name] is Coverage.NOT_COPIED]
     if not waiting:
         return frozenset()
@@ -72,7 +72,7 @@ def may_be_misplaced(rules: Sequence[Rule]) -> frozenset[str]:
     return frozenset(rule.name for rule in waiting if (rule.region, rule.bucket) in edited)
 
 
-def is_moving(rule: Rule) -> bool:
+def is_relocating_copies(rule: Rule) -> bool:
     """Return whether a job still removes a rule's copies from their former place."""
     jobs = CopyJob.objects.filter(kind=CopyKind.LEAVE, region=rule.region, bucket=rule.bucket)
     return any(_removes_former_copies(job, rule) for job in jobs)

@@ -35,24 +35,28 @@ from rs3gw.common import clock, identity, process_state
 from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
-ASK_AGAIN_SECONDS = 30.0
-_asked_at: dict[str, float] = process_state.resettable({})
+PROBE_INTERVAL_SECONDS = 30.0
+_probed_at: dict[str, float] = process_state.resettable({})
 
 
-def work() -> bool:
+def run_job_round() -> bool:
     """Start due jobs and run this node's; return whether the next round should follow at once."""
     if not member_progress.is_active_member():
         return False
     *_, should_repeat = run_steps(
-        held_deletes.settle, begin_resyncs, begin_shared_rules, begin_comparisons, _run_own_jobs
+        held_deletes.apply_decisions,
+        start_due_resyncs,
+        start_shared_rule_backfills,
+        start_due_comparisons,
+        _run_local_jobs,
     )
     return bool(should_repeat)
 
 
-def _run_own_jobs() -> bool:
+def _run_local_jobs() -> bool:
     running = CopyJob.objects.filter(state=JobState.RUNNING)
     waiting_longest = running.order_by(F("worked_at").asc(nulls_first=True), "name")
-    return run_jobs(job for job in waiting_longest if is_ours(job.name, job.node))
+    return run_jobs(job for job in waiting_longest if is_assigned_here(job.name, job.node))
 
 
 def has_work() -> bool:
@@ -65,7 +69,7 @@ def has_work() -> bool:
     )
 
 
-def is_ours(name: str, last: str = "") -> bool:
+def is_assigned_here(name: str, last: str = "") -> bool:
     """Return whether this node is the one to run or start a job; `last` is its previous node.
 
     Two nodes that cannot reach each other may both run it. The destination ignores the duplicates.
@@ -78,7 +82,7 @@ def is_ours(name: str, last: str = "") -> bool:
     return assigned_node(name, alive | {node_id}, last) == node_id
 
 
-def begin_shared_rules() -> None:
+def start_shared_rule_backfills() -> None:
     """Copy the objects of rules that were saved in another region, which copies only its own."""
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=False)
     rules = rules.exclude(saved_in__in=["", settings.RS3GW_REGION]).select_related("region")
@@ -88,11 +92,11 @@ def begin_shared_rules() -> None:
             kind=CopyKind.BACKFILL, region=rule.region.name, bucket=rule.bucket, rule=rule.name
         )
         is_done = CopyJob.objects.filter(name=order.name, started_at__gte=since).exists()
-        if not is_done and since <= clock.utcnow() and is_ours(order.name):
+        if not is_done and since <= clock.utcnow() and is_assigned_here(order.name):
             start(order, f"the rule was saved in {rule.saved_in}", restart=True)
 
 
-def begin_comparisons() -> None:
+def start_due_comparisons() -> None:
     """Compare each region's copy with what rules send there, once an interval."""
     interval_seconds = settings.RS3GW_COMPARE_INTERVAL_SECONDS
     if not interval_seconds:
@@ -108,11 +112,11 @@ def begin_comparisons() -> None:
             age_seconds = (clock.utcnow() - last.started_at).total_seconds()
             if last.is_open or age_seconds < interval_seconds:
                 continue
-        if is_ours(order.name):
+        if is_assigned_here(order.name):
             start(order, "regular comparison")
 
 
-def begin_resyncs() -> None:
+def start_due_resyncs() -> None:
     """Copy what a region missed while its lanes were stopped, once the region answers.
 
     The lanes go on with the next change that the log still holds. Every node's index has what was
@@ -121,10 +125,10 @@ def begin_resyncs() -> None:
     stopped = Lane.objects.filter(destination_kind=DestinationKind.REGION, state=LaneState.RESYNC)
     for name in sorted(set(stopped.values_list("destination", flat=True))):
         now = clock.monotonic()
-        if now - _asked_at.get(name, float("-inf")) >= ASK_AGAIN_SECONDS:
-            _asked_at[name] = now
+        if now - _probed_at.get(name, float("-inf")) >= PROBE_INTERVAL_SECONDS:
+            _probed_at[name] = now
             if _is_reachable(name):
-                resync(name, author="")
+                start_resync(name, author="")
 
 
 def _is_reachable(name: str) -> bool:
@@ -139,7 +143,7 @@ def _is_reachable(name: str) -> bool:
     return True
 
 
-def resync(name: str, *, author: str) -> CopyJob:
+def start_resync(name: str, *, author: str) -> CopyJob:
     """Start to copy what a region missed, and resume this node's lanes to it."""
     order = JobSpec(kind=CopyKind.RESYNC, region=name)
     job = start(order, "more changes were waiting than the log keeps", author=author, restart=True)

@@ -33,7 +33,9 @@ class _JobFlow(throttling.Flow):
         return False
 
 
-def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[OutgoingEvent]) -> dict[str, str]:
+def send_parcels(
+    turn: Turn[CopyJob], sender: Sender, parcels: Sequence[OutgoingEvent]
+) -> dict[str, str]:
     """Send events in order; return the results of the refused ones, by key.
 
     Raises:
@@ -78,7 +80,7 @@ def _is_bucket_refused(
     cause, message = parse_refusal(failed.get(last.event.key, ""))
     if cause is not Cause.NOT_ALLOWED or last.rule is None or turn.job.kind not in _WALKING_KINDS:
         return False
-    reason = resending.refusal_of(last.rule, refused_with=message or str(cause))
+    reason = resending.bucket_refusal_reason(last.rule, refused_with=message or str(cause))
     if reason:
         turn.set_error(reason)
     return bool(reason)
@@ -100,7 +102,7 @@ def _batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEven
 def _send_batch(
     turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
 ) -> list[tuple[str, str]]:
-    sent_bytes, results = _within_limits(turn, sender, batch)
+    sent_bytes, results = _send_throttled(turn, sender, batch)
     by_dot = {(result.actor, result.seq): result for result in results}
     answers = [by_dot.get((parcel.event.actor, parcel.event.seq)) for parcel in batch]
     turn.job.sent_bytes += sent_bytes
@@ -114,7 +116,7 @@ def _send_batch(
     ]
 
 
-def _within_limits(
+def _send_throttled(
     turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
 ) -> tuple[int, Sequence[ItemResult]]:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
@@ -122,12 +124,12 @@ def _within_limits(
     if lane is None:
         # No rule has ever led to the region, so it has no bandwidth limit.
         return sender.send(batch)
-    flow = _JobFlow(lane, _rule_of(batch), turn.is_over)
+    flow = _JobFlow(lane, _limiting_rule(batch), turn.is_over)
     flow.wait_for_budget()
     return flow.send(lambda: sender.send(batch))
 
 
-def _rule_of(batch: Sequence[OutgoingEvent]) -> Rule | None:
+def _limiting_rule(batch: Sequence[OutgoingEvent]) -> Rule | None:
     """Return the rule whose limits apply to a batch; None if it mixes several rules.
 
     Jobs are not urgent: they get the bandwidth share of bulk traffic.

@@ -14,7 +14,7 @@ from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
 from replication.models import AppliedActor, Register
 from replication.regions.core.copy_comparison import ATTRIBUTE, change_detail
-from replication.regions.transforms.core.event_rewriting import new_key, restoration
+from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
 from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
@@ -25,7 +25,7 @@ from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 
 Dot = tuple[int, int]
-DOTS_AT_ONCE = 400
+DOTS_PER_QUERY = 400
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key > %s {upper} ORDER BY bucket_id, key, version_id LIMIT %s"
@@ -84,12 +84,12 @@ def _changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute
     return changes
 
 
-def stored_places(dots: Sequence[Dot]) -> dict[Dot, tuple[int, str]]:
+def stored_locations(dots: Sequence[Dot]) -> dict[Dot, tuple[int, str]]:
     """Return bucket id and key of those versions that this node stores, except withdrawn copies."""
     stored: dict[Dot, tuple[int, str]] = {}
     wanted = sorted(set(dots))
-    for start in range(0, len(wanted), DOTS_AT_ONCE):
-        chunk = wanted[start : start + DOTS_AT_ONCE]
+    for start in range(0, len(wanted), DOTS_PER_QUERY):
+        chunk = wanted[start : start + DOTS_PER_QUERY]
         placeholders = ", ".join(["(%s, %s)"] * len(chunk))
         statement = (
             "SELECT actor, seq, bucket_id, key FROM storage_objectversion "  # noqa: S608
@@ -108,10 +108,10 @@ def entry_item(entry: Entry) -> Item:
 
 
 def change_item(entry: Entry, change: Attribute) -> Item:
-    return replace(entry_item(entry), kind=ATTRIBUTE, detail=detail_of(change))
+    return replace(entry_item(entry), kind=ATTRIBUTE, detail=attribute_detail(change))
 
 
-def detail_of(change: Attribute) -> str:
+def attribute_detail(change: Attribute) -> str:
     return change_detail(change.name, (change.stamp.hlc, change.stamp.actor, change.stamp.seq))
 
 
@@ -163,24 +163,26 @@ class Selection:
         return parcel_of(entries.as_copy(event), rule)
 
 
-def of_page(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
+def expected_originals(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
     """Return the selected events of a page, each entry before its attribute changes."""
     return [
         original
         for entry in page.entries
         if entry.hlc <= through_hlc
-        for original in _of_entry(selection, page, entry)
+        for original in _entry_originals(selection, page, entry)
         if original.parcel.event.hlc <= through_hlc
     ]
 
 
-def _of_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
+def _entry_originals(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
     region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
     event = entries.event_from_entry(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
-        event = restoration(event, last_selection_change_hlc(selection.ranked, tagged_hlc(changes)))
-    yield from _original(selection, entry_item(entry), event)
+        event = restoration_event(
+            event, last_selection_change_hlc(selection.ranked, tagged_hlc(changes))
+        )
+    yield from _original_if_selected(selection, entry_item(entry), event)
     for change in changes:
         event = entries.attribute_event(
             entry,
@@ -190,7 +192,7 @@ def _of_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Origin
             origin_region=selection.region_of(change.stamp.actor),
             is_replica=entry.actor in selection.remote,
         )
-        yield from _original(selection, change_item(entry, change), event)
+        yield from _original_if_selected(selection, change_item(entry, change), event)
 
 
 def tagged_hlc(changes: Iterable[Attribute]) -> int:
@@ -198,13 +200,15 @@ def tagged_hlc(changes: Iterable[Attribute]) -> int:
     return max((change.stamp.hlc for change in changes if change.name == TAGGING), default=0)
 
 
-def _original(selection: Selection, item: Item, event: ReplicationEvent) -> Iterator[Original]:
+def _original_if_selected(
+    selection: Selection, item: Item, event: ReplicationEvent
+) -> Iterator[Original]:
     parcel = selection.parcel(event) if event.origin_region else None
     if parcel is not None and parcel.rule is not None:
-        yield Original(replace(item, key=new_key(item.key, parcel.rule)), parcel)
+        yield Original(replace(item, key=destination_key(item.key, parcel.rule)), parcel)
 
 
-def settings_of(selection: Selection) -> list[OutgoingEvent]:
+def bucket_setting_parcels(selection: Selection) -> list[OutgoingEvent]:
     """Return the events that create a bucket and its settings, with their original dots."""
     bucket, events = selection.bucket, []
     if bucket.create_seq:
@@ -218,7 +222,7 @@ def settings_of(selection: Selection) -> list[OutgoingEvent]:
             payload["text"] = row.value["text"]
         event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
         # An earlier release passes a change on to its members again only if a rule has placed it.
-        events.append(restoration(event, last_selection_change_hlc(selection.ranked)))
+        events.append(restoration_event(event, last_selection_change_hlc(selection.ranked)))
     parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
 

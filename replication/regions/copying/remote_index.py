@@ -16,12 +16,12 @@ from replication.log.senders import Original, Sender
 from replication.log.sending.event_transport import PeerSender
 from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
-    Answer,
-    Span,
+    ComparisonResponse,
+    KeyRange,
     change_detail,
+    checksum_of,
     item_from_json,
     item_to_json,
-    sum_of,
 )
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
@@ -43,8 +43,8 @@ class Destination:
 
 
 def compare(
-    sender: Sender, destination: Destination, span: Span, expected: Sequence[Original]
-) -> Answer:
+    sender: Sender, destination: Destination, span: KeyRange, expected: Sequence[Original]
+) -> ComparisonResponse:
     """Return the expected objects that a copy lacks, and its extra items from this region.
 
     `expected` has all objects that the copy should have in `span`, sorted by key.
@@ -66,10 +66,10 @@ def compare(
 
 
 def _compare_with_region(
-    sender: PeerSender, destination: Destination, span: Span, expected: Sequence[Original]
-) -> Answer:
+    sender: PeerSender, destination: Destination, span: KeyRange, expected: Sequence[Original]
+) -> ComparisonResponse:
     items = [original.item for original in expected]
-    total, count = sum_of(items)
+    total, count = checksum_of(items)
     question = {
         "bucket": destination.bucket,
         "incarnation": destination.incarnation,
@@ -86,12 +86,18 @@ def _compare_with_region(
     # Try one sum first. The other region sums up only what this region wrote.
     local = [one.item for one in expected if one.parcel.event.written_in == settings.RS3GW_REGION]
     is_local = len(local) == len(items)
-    if span.has_same_keys and is_local and _ask(sender, question).get("is_equal") is True:
-        return Answer()
-    reply = _ask(sender, {**question, "items": [item_to_json(item) for item in items]})
+    if (
+        span.has_same_keys
+        and is_local
+        and _request_comparison(sender, question).get("is_equal") is True
+    ):
+        return ComparisonResponse()
+    reply = _request_comparison(
+        sender, {**question, "items": [item_to_json(item) for item in items]}
+    )
     # An earlier release ignores `since` and also names copies of earlier buckets of that name.
     is_of_this_bucket = reply.get("since") == span.since_hlc
-    answer = Answer(
+    answer = ComparisonResponse(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
         others=tuple(map(item_from_json, reply["others"])) if is_of_this_bucket else (),
@@ -106,10 +112,10 @@ def _compare_with_region(
         if item.kind not in {ATTRIBUTE, "tombstone"} and item not in answer.lacking
         if not answer.until or item.key <= answer.until
     ]
-    return replace(answer, misplaced=_misplaced(sender, question, unsure))
+    return replace(answer, misplaced=_find_misplaced(sender, question, unsure))
 
 
-def _misplaced(
+def _find_misplaced(
     sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
 ) -> frozenset[Item]:
     """Return the versions that a region of an earlier release has, but not in this place.
@@ -125,7 +131,7 @@ def _misplaced(
     asked = {**question, "until": max(keys), "has_same_keys": True, "since": 0, "items": probes}
     misplaced: set[Item] = set()
     for _ in range(PROBE_PAGES_MAX):
-        reply = _ask(sender, {**asked, "after": after})
+        reply = _request_comparison(sender, {**asked, "after": after})
         stored = {items[int(index)] for index in reply["lacking"]}
         in_bucket = set(map(item_from_json, reply["others"]))
         misplaced |= {item for item in stored - in_bucket if item.key > str(after)}
@@ -134,5 +140,5 @@ def _misplaced(
     return frozenset(misplaced)
 
 
-def _ask(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
+def _request_comparison(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
     return call(sender.client, COPIES, dict(question))

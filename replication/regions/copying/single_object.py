@@ -23,7 +23,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import local_versions
-from replication.regions.copying.job_sender import send
+from replication.regions.copying.job_sender import send_parcels
 from rs3gw.storage import selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
@@ -31,7 +31,7 @@ from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
 JOBS_KEPT = 100
-FORGOTTEN_AT_ONCE = 10
+PRUNED_JOBS_MAX = 10
 
 
 def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
@@ -55,7 +55,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
     is_s3 = ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3).exists()
     if is_s3 and not BucketReplicationConfig.objects.filter(region__name=region).exists():
         raise ControlError(f"No rule copies to {region} yet. Add one, for any bucket.")
-    _forget_old(author)
+    _prune_old_jobs(author)
     order = JobSpec(kind=CopyKind.OBJECT, region=region, bucket=bucket.name, key=key)
     return start(order, "copy of a single object", author=author)
 
@@ -69,7 +69,7 @@ def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:
         turn.finish("The object was deleted in the meantime.")
         return
     job.total_objects, job.total_bytes = 1, entry.size_bytes
-    failed = send(turn, sender, [_parcel(bucket, entry, job.region)])
+    failed = send_parcels(turn, sender, [_parcel(bucket, entry, job.region)])
     job.done_objects, job.done_bytes, job.left = 1, entry.size_bytes, len(failed)
     turn.finish()
 
@@ -81,10 +81,10 @@ def _parcel(bucket: Bucket, entry: Entry, region: str) -> OutgoingEvent:
         origin_region=_region_of(entry),
         changes=version_attributes.read(VersionDot(entry.actor, entry.seq)),
     )
-    return local_versions.parcel_of(entries.as_copy(event), _rule(bucket, region))
+    return local_versions.parcel_of(entries.as_copy(event), _unfiltered_rule(bucket, region))
 
 
-def _rule(bucket: Bucket, region: str) -> Rule:
+def _unfiltered_rule(bucket: Bucket, region: str) -> Rule:
     """Return the rule that sends objects of a bucket to a region, without its filter."""
     for rule in rules_of(bucket.name):
         if rule.region == region and rule.is_enabled:
@@ -96,9 +96,9 @@ def _region_of(entry: Entry) -> str:
     return local_versions.remote_writers().get(entry.actor, settings.RS3GW_REGION)
 
 
-def _forget_old(author: str) -> None:
+def _prune_old_jobs(author: str) -> None:
     """Delete the oldest ended jobs of this kind, so that they do not pile up."""
     ended = CopyJob.objects.filter(kind=CopyKind.OBJECT).exclude(state__in=OPEN_STATES)
     ended = ended.order_by("-started_at")
-    for name in list(ended.values_list("name", flat=True)[JOBS_KEPT:][:FORGOTTEN_AT_ONCE]):
+    for name in list(ended.values_list("name", flat=True)[JOBS_KEPT:][:PRUNED_JOBS_MAX]):
         delete_job(name, author)

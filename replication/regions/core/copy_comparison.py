@@ -18,7 +18,7 @@ UNKNOWN_WRITE = "unknown_write"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Span:
+class KeyRange:
     """A range of one bucket's keys, at a point in time.
 
     Attributes:
@@ -40,7 +40,7 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class ComparisonResponse:
     """The destination's answer about a key range.
 
     Attributes:
@@ -71,7 +71,7 @@ def item_from_json(values: object) -> Item:
     return Item(str(key), str(version_id), int(actor), int(seq), str(kind), str(detail))
 
 
-def sum_of(items: Iterable[Item]) -> Leaf:
+def checksum_of(items: Iterable[Item]) -> Leaf:
     """Return the sum and the number of items; it does not depend on their order."""
     total = count = 0
     for item in items:
@@ -96,9 +96,9 @@ def is_older_change(detail: str, stored: Collection[str]) -> bool:
     return False
 
 
-def judge(
+def find_differences(
     named: Iterable[Item],
-    answer: Answer,
+    answer: ComparisonResponse,
     *,
     known: Collection[tuple[str, str]],
     written: Mapping[int, int],
@@ -133,7 +133,7 @@ def judge(
 
 
 def unknown_writes(
-    named: Iterable[Item], answer: Answer, *, is_known: Callable[[int, int], bool]
+    named: Iterable[Item], answer: ComparisonResponse, *, is_known: Callable[[int, int], bool]
 ) -> list[Difference]:
     """Return the keys that a write in this region's name, unknown here, has changed in the copy.
 

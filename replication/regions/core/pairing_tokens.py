@@ -48,7 +48,7 @@ class PairingToken:
 
 
 @dataclass(frozen=True, slots=True)
-class Keys:
+class PairingKeys:
     """The keys that a pair of regions shares; "" for one that does not exist.
 
     `current` signs until `next_from_ms` (since 1970), then `next`, which a rotation sets.
@@ -67,6 +67,6 @@ class Keys:
         signing = self.signing(now_ms)
         return tuple(dict.fromkeys(key for key in (signing, self.next, self.current) if key))
 
-    def rotated(self, key: str, now_ms: int, after_ms: int) -> "Keys":
+    def rotated(self, key: str, now_ms: int, after_ms: int) -> "PairingKeys":
         """Return the keys after another one was agreed on; the one before the last is gone."""
-        return Keys(self.signing(now_ms), key, now_ms + after_ms)
+        return PairingKeys(self.signing(now_ms), key, now_ms + after_ms)

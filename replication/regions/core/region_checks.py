@@ -36,7 +36,7 @@ class Check:
         return {name: str(text) for name, text in asdict(self).items()}
 
 
-def worst(verdicts: Iterable[str]) -> Verdict:
+def worst_verdict(verdicts: Iterable[str]) -> Verdict:
     """Return the worst of some verdicts; OK when there are none."""
     order = list(Verdict)
     return max((Verdict(verdict) for verdict in verdicts), key=order.index, default=Verdict.OK)

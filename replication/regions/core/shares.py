@@ -85,12 +85,14 @@ def _rule_problem(value: Mapping[str, Any]) -> str:
     texts = dict.fromkeys(("bucket", "owner", "region", "region_home", "saved_in"), "")
     example = {**numbers, **texts, **usual}
     wrong = [
-        name for name in example if name in value and not _is_like(name, value[name], example[name])
+        name
+        for name in example
+        if name in value and not _is_valid_field(name, value[name], example[name])
     ]
     return f"{', '.join(wrong)} of the rule cannot be read" if wrong else ""
 
 
-def _is_like(name: str, value: object, example: object) -> bool:
+def _is_valid_field(name: str, value: object, example: object) -> bool:
     if isinstance(example, str):
         return _is_text(value, _CHARS_MAX.get(name, 63))
     if type(example) is int:
@@ -154,7 +156,7 @@ def with_start_times(former: Shares, shares: Iterable[Share], now_ms: int) -> Sh
     return {share.value: former.get(share, now_ms) for share in sorted(shares)}
 
 
-def agreed(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
+def agreed_shares(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
     """Return what both regions agree to share, and since when. Both compute the same result."""
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
@@ -177,12 +179,14 @@ def local_name(scope: str, name: str, *, own: str) -> tuple[str, str]:
     return (kind, plain) if scope == f"{SHARED_SCOPE}:{own}" else (scope, name)
 
 
-def kind_of(scope: str, name: str) -> str:
+def home_scope_of(scope: str, name: str) -> str:
     """Return the scope that a register has in its home region."""
     return name.partition("/")[0] if scope.startswith(f"{SHARED_SCOPE}:") else scope
 
 
-def share_to(scope: str, name: str, value: Mapping[str, Any] | None, *, to: str) -> Share | None:
+def share_needed_to_send(
+    scope: str, name: str, value: Mapping[str, Any] | None, *, to: str
+) -> Share | None:
     """Return the kind that must be shared for region `to` to get a change; None for never."""
     if value is not None and value.get("is_withdrawn"):
         return None
@@ -191,23 +195,23 @@ def share_to(scope: str, name: str, value: Mapping[str, Any] | None, *, to: str)
     if scope == REGION_SCOPE and value is not None and value.get("kind") != S3_KIND:
         # An rs3gw region is never shared: its pairing key belongs to one pair of regions.
         return None
-    return SCOPES.get(kind_of(scope, name))
+    return SCOPES.get(home_scope_of(scope, name))
 
 
-def share_from(scope: str, name: str, *, own: str, sender: str) -> Share | None:
+def share_needed_to_receive(scope: str, name: str, *, own: str, sender: str) -> Share | None:
     """Return the kind that must be shared for `sender` to change a register; None for never."""
-    share = SCOPES.get(kind_of(scope, name))
+    share = SCOPES.get(home_scope_of(scope, name))
     if share not in HOMED:
         return share
     is_theirs = scope in (f"{SHARED_SCOPE}:{own}", f"{SHARED_SCOPE}:{sender}")
     return share if is_theirs and _NAME.fullmatch(name.partition("/")[2]) else None
 
 
-def refusal(
+def refusal_reason(
     scope: str, name: str, value: Mapping[str, Any] | None, stored: Mapping[str, Any] | None
 ) -> str:
     """Return why another region may not replace `stored` by `value`; "" if it may."""
-    kind = kind_of(scope, name)
+    kind = home_scope_of(scope, name)
     stored = None if stored is None or stored.get("is_withdrawn") else stored
     if kind == REGION_SCOPE:
         if any(each is not None and each.get("kind") != S3_KIND for each in (value, stored)):
@@ -231,7 +235,7 @@ class Offer:
     since_ms: int = 0
 
 
-class Standing(StrEnum):
+class OfferStatus(StrEnum):
     """Whether an offer takes effect in the receiving region."""
 
     IN_EFFECT = "in_effect"
@@ -243,11 +247,11 @@ class Standing(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Decided:
+class OfferDecision:
     """An offer and whether it takes effect, with the reason if it does not."""
 
     offer: Offer
-    standing: Standing = Standing.IN_EFFECT
+    standing: OfferStatus = OfferStatus.IN_EFFECT
     reason: str = ""
 
 
@@ -256,7 +260,7 @@ def _oldest_first(offers: Iterable[Offer]) -> list[Offer]:
     return sorted(offers, key=lambda offer: (offer.since_ms, offer.home, offer.name))
 
 
-def _name_taken(offer: Offer, own: str, by: str) -> Decided:
+def _name_taken(offer: Offer, own: str, by: str) -> OfferDecision:
     kind = HOMED[offer.share]
     if by == own:
         why = (
@@ -265,24 +269,24 @@ def _name_taken(offer: Offer, own: str, by: str) -> Decided:
         )
     else:
         why = f"{by} shares a {kind} with this name, which was shared first and stays in effect."
-    return Decided(offer, Standing.NAME_TAKEN, why)
+    return OfferDecision(offer, OfferStatus.NAME_TAKEN, why)
 
 
 def decide_regions(
     offers: Iterable[Offer], *, own: str, own_names: Collection[str]
-) -> list[Decided]:
+) -> list[OfferDecision]:
     """Decide which shared regions take effect in region `own`, which has `own_names` itself."""
     taken = {own: own, **dict.fromkeys(own_names, own)}
     decided = []
     for offer in _oldest_first(offers):
         by = taken.setdefault(offer.name, offer.home)
-        decided.append(Decided(offer) if by == offer.home else _name_taken(offer, own, by))
+        decided.append(OfferDecision(offer) if by == offer.home else _name_taken(offer, own, by))
     return decided
 
 
 def decide_rules(
     offers: Iterable[Offer], *, own: str, own_rules: Sequence[Rule], regions: Mapping[str, str]
-) -> list[Decided]:
+) -> list[OfferDecision]:
     """Decide which shared rules take effect in region `own`, which has `own_rules` itself.
 
     Args:
@@ -297,7 +301,7 @@ def decide_rules(
             decided.append(_name_taken(offer, own, taken[offer.name]))
             continue
         decision = _decide_rule(offer, own, in_effect, regions)
-        if decision.standing is Standing.IN_EFFECT:
+        if decision.standing is OfferStatus.IN_EFFECT:
             taken[offer.name] = offer.home
             in_effect.append(Rule.from_json(offer.name, offer.value))
         decided.append(decision)
@@ -306,12 +310,12 @@ def decide_rules(
 
 def _decide_rule(
     offer: Offer, own: str, in_effect: Sequence[Rule], regions: Mapping[str, str]
-) -> Decided:
+) -> OfferDecision:
     target = str(offer.value.get("region", ""))
     if target == own:
-        return Decided(
+        return OfferDecision(
             offer,
-            Standing.LEADS_HERE,
+            OfferStatus.LEADS_HERE,
             "The rule copies to this region, so only other regions apply it.",
         )
     if target not in regions:
@@ -319,16 +323,16 @@ def _decide_rule(
             f"The rule copies to {target}, which is unknown here. Add that region to apply the "
             "rule."
         )
-        return Decided(offer, Standing.NO_REGION, why)
+        return OfferDecision(offer, OfferStatus.NO_REGION, why)
     if regions[target] != offer.value.get("region_home", ""):
         why = (
             f"The rule copies to {target}, but here that name belongs to a different remote region."
         )
-        return Decided(offer, Standing.OTHER_REGION, why)
+        return OfferDecision(offer, OfferStatus.OTHER_REGION, why)
     try:
         rule = Rule.from_json(offer.name, offer.value)
         siblings = [other for other in in_effect if other.shares_route_with(rule)]
         check_rule(rule, siblings)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        return Decided(offer, Standing.CANNOT_WORK, f"It cannot work here: {error}.")
-    return Decided(offer)
+        return OfferDecision(offer, OfferStatus.CANNOT_WORK, f"It cannot work here: {error}.")
+    return OfferDecision(offer)

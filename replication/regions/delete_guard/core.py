@@ -48,7 +48,7 @@ def in_current_window(counter: DeleteCounter, limits: GuardLimits, now: float) -
     return counter if is_current else replace(counter, began_at=now, deletes=0)
 
 
-def admit(
+def admit_deletes(
     counter: DeleteCounter,
     deletes: int,
     limits: GuardLimits,
@@ -73,7 +73,7 @@ def admit(
     return replace(current, is_held=True), False
 
 
-def decide(
+def apply_decision(
     counter: DeleteCounter, limits: GuardLimits, *, now: float, is_released: bool
 ) -> DeleteCounter:
     """Return the state after a decision. After a release, deletes pass for one more window."""

@@ -55,7 +55,7 @@ def limits_of(bucket: Bucket) -> GuardLimits:
         return default_limits()
 
 
-def screen(
+def split_held_deletes(
     events: Sequence[ReplicationEvent], region: str
 ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
     """Return the events of another region to apply now, and the deletes that are held."""
@@ -108,15 +108,19 @@ def _count_in_bucket(
     hold = _locked_hold(bucket, region, is_outgoing=is_outgoing)
     now = clock.now()
     counter = core.in_current_window(counter_of(hold), limits, now)
-    of_old_objects = _outgoing_of_old_objects if is_outgoing else _incoming_of_old_objects
+    of_old_objects = (
+        _outgoing_deletes_of_old_objects if is_outgoing else _incoming_deletes_of_old_objects
+    )
     counted = of_old_objects(bucket, deletes, hlc.pack(int(counter.began_at * 1000)))
     if not counted:
         return set()
     objects = ObjectVersion.objects.filter(bucket=bucket, is_latest=True, state=ObjectState.LIVE)
-    counter, passes = core.admit(counter, len(counted), limits, now=now, objects=objects.count)
+    counter, passes = core.admit_deletes(
+        counter, len(counted), limits, now=now, objects=objects.count
+    )
     if not passes:
-        _hold_back(hold, counted)
-    save(hold, counter)
+        _add_to_hold(hold, counted)
+    save_counter(hold, counter)
     return set() if passes else {(event.actor, event.seq) for event in counted}
 
 
@@ -147,7 +151,7 @@ def _locked_hold(bucket: Bucket, region: str, *, is_outgoing: bool) -> DeleteHol
     return hold
 
 
-def _outgoing_of_old_objects(
+def _outgoing_deletes_of_old_objects(
     bucket: Bucket, deletes: Sequence[ReplicationEvent], window_hlc: int
 ) -> list[ReplicationEvent]:
     """Return the deletes of keys that were not written since the window began."""
@@ -161,7 +165,7 @@ def _outgoing_of_old_objects(
     return [event for event in deletes if event.key not in new_keys]
 
 
-def _incoming_of_old_objects(
+def _incoming_deletes_of_old_objects(
     bucket: Bucket, deletes: Sequence[ReplicationEvent], window_hlc: int
 ) -> list[ReplicationEvent]:
     """Return the deletes that would remove an object written before the window began."""
@@ -187,7 +191,7 @@ def _incoming_of_old_objects(
     return list(filter(is_destructive, deletes))
 
 
-def _hold_back(hold: DeleteHold, deletes: Sequence[ReplicationEvent]) -> None:
+def _add_to_hold(hold: DeleteHold, deletes: Sequence[ReplicationEvent]) -> None:
     """Add deletes to a hold, which the caller saves. Outgoing deletes stay in the log."""
     if hold.state != HoldState.HELD:
         hold.held_since = clock.from_ms(clock.now_ms())
@@ -216,7 +220,7 @@ def counter_of(hold: DeleteHold) -> DeleteCounter:
     )
 
 
-def save(hold: DeleteHold, counter: DeleteCounter, state: HoldState | None = None) -> None:
+def save_counter(hold: DeleteHold, counter: DeleteCounter, state: HoldState | None = None) -> None:
     hold.window_at, hold.window_deletes = counter.began_at, counter.deletes
     hold.free_until = counter.free_until
     hold.state = state or (HoldState.HELD if counter.is_held else hold.state)

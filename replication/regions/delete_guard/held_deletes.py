@@ -45,14 +45,14 @@ ENDED = (HoldState.RELEASED, HoldState.REJECTED)
 
 
 def release_deletes(hold: DeleteHold, *, author: str) -> None:
-    _decide(hold, HoldState.RELEASED, author)
+    _record_decision(hold, HoldState.RELEASED, author)
 
 
 def reject_deletes(hold: DeleteHold, *, author: str) -> None:
-    _decide(hold, HoldState.REJECTED, author)
+    _record_decision(hold, HoldState.REJECTED, author)
 
 
-def _decide(hold: DeleteHold, decision: HoldState, author: str) -> None:
+def _record_decision(hold: DeleteHold, decision: HoldState, author: str) -> None:
     """Release or reject held deletes, from any node.
 
     Raises:
@@ -67,23 +67,23 @@ def _decide(hold: DeleteHold, decision: HoldState, author: str) -> None:
     value = {"since_ms": since_ms, "decision": decision, "author": author}
     put_register(scope=DECISION_SCOPE, name=hold.name, value=value, author=author)
     if hold.node_id == identity.load().node_id:
-        settle()
+        apply_decisions()
     hold.refresh_from_db()
 
 
-def settle() -> None:
+def apply_decisions() -> None:
     """Carry out what was decided about the deletes that this node holds, and tell the others."""
     holds = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
     for hold in holds:
         if hold.state == HoldState.HELD and hold.decision in ENDED:
             commit.run(partial(_reset_counter, hold))
         if hold.state in ENDED:
-            _carry_out(hold)
+            _apply_decision(hold)
         elif hold.is_outgoing:
             # Comparisons may have tried the same deletes again.
-            hold.held = _parked(hold).count() or hold.held
+            hold.held = _parked_deletes(hold).count() or hold.held
             hold.save(update_fields=["held"])
-        _publish(hold)
+        _publish_hold(hold)
 
 
 def _reset_counter(hold: DeleteHold) -> None:
@@ -91,15 +91,15 @@ def _reset_counter(hold: DeleteHold) -> None:
     bucket = selectors.find_bucket(hold.bucket)
     limits = delete_counts.default_limits() if bucket is None else delete_counts.limits_of(bucket)
     is_released = hold.decision == HoldState.RELEASED
-    counter = core.decide(
+    counter = core.apply_decision(
         delete_counts.counter_of(hold), limits, now=clock.now(), is_released=is_released
     )
-    delete_counts.save(hold, counter, HoldState(hold.decision))
+    delete_counts.save_counter(hold, counter, HoldState(hold.decision))
 
 
-def _carry_out(hold: DeleteHold) -> None:
+def _apply_decision(hold: DeleteHold) -> None:
     if hold.is_outgoing:
-        _settle_parked(hold)
+        _retry_or_skip_parked(hold)
         return
     # What is held from now on belongs to another decision.
     last = hold.deletes.aggregate(last=Max("pk"))["last"] or 0
@@ -108,12 +108,12 @@ def _carry_out(hold: DeleteHold) -> None:
         if hold.state == HoldState.RELEASED:
             _apply_deletes(hold, events)
         else:
-            for shard in commit.run(partial(_write_objects_again, events)):
+            for shard in commit.run(partial(_rewrite_objects, events)):
                 notifier.notify(shard)
         HeldDelete.objects.filter(pk__in=[row.pk for row in page]).delete()
 
 
-def _parked(hold: DeleteHold) -> QuerySet[Delivery]:
+def _parked_deletes(hold: DeleteHold) -> QuerySet[Delivery]:
     return Delivery.objects.filter(
         lane__destination_kind=DestinationKind.REGION,
         lane__destination=hold.region,
@@ -126,9 +126,9 @@ def _parked(hold: DeleteHold) -> QuerySet[Delivery]:
     )
 
 
-def _settle_parked(hold: DeleteHold) -> None:
+def _retry_or_skip_parked(hold: DeleteHold) -> None:
     """Send the parked deletes, or skip them so that the remote objects stay."""
-    parked = _parked(hold)
+    parked = _parked_deletes(hold)
     shards = set(parked.values_list("lane__shard", flat=True))
     now = clock.utcnow()
     if hold.state == HoldState.RELEASED:
@@ -154,7 +154,7 @@ def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None
             logger.error("a released delete cannot be applied: %s", result.reason)
 
 
-def _write_objects_again(events: Sequence[ReplicationEvent]) -> set[int]:
+def _rewrite_objects(events: Sequence[ReplicationEvent]) -> set[int]:
     """Rewrite the objects that the deletes would remove; return the shards that grew."""
     shards: set[int] = set()
     for event in events:
@@ -162,12 +162,12 @@ def _write_objects_again(events: Sequence[ReplicationEvent]) -> set[int]:
             # The event would only remove a copy, and the source still has the object.
             continue
         bucket = selectors.find_incarnation(event.bucket_incarnation)
-        if bucket is not None and _write_again(bucket, event):
+        if bucket is not None and _rewrite_object(bucket, event):
             shards.add(clock_shards.shard_of(bucket.name, event.key))
     return shards
 
 
-def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
+def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
     shard = clock_shards.shard_of(bucket.name, event.key)
     # Keeps writers of the key out until the transaction ends.
     rows.observe_clock(shard, 0)
@@ -187,7 +187,7 @@ def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
     return True
 
 
-def _publish(hold: DeleteHold) -> None:
+def _publish_hold(hold: DeleteHold) -> None:
     assert hold.held_since is not None
     value = {
         "node": hold.node_id,

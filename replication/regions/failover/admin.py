@@ -22,13 +22,16 @@ from rs3gw.common.web.form_fields import DurationField
 from rs3gw.common.web.pages import page, respond
 
 needs = partial(permission_required, raise_exception=True)
-SWITCH, PRACTISE = "replication.change_replicationregion", "replication.change_copyjob"
+SWITCH_PERMISSION, DRILL_PERMISSION = (
+    "replication.change_replicationregion",
+    "replication.change_copyjob",
+)
 DRILLS_SHOWN = 10
 BUTTONS: dict[str, tuple[Any, str, str]] = {
-    "cancel": (operator_steps.cancel, SWITCH, "Cancelled the fail-over."),
-    "compare": (operator_steps.compare, PRACTISE, "Started comparing the buckets."),
-    "drill": (drills.start, PRACTISE, "Started a drill."),
-    "stop": (drills.stop, PRACTISE, "Stopped the drill."),
+    "cancel": (operator_steps.cancel, SWITCH_PERMISSION, "Cancelled the fail-over."),
+    "compare": (operator_steps.compare, DRILL_PERMISSION, "Started comparing the buckets."),
+    "drill": (drills.start, DRILL_PERMISSION, "Started a drill."),
+    "stop": (drills.stop, DRILL_PERMISSION, "Stopped the drill."),
 }
 
 
@@ -72,7 +75,7 @@ class ScheduleForm(forms.Form):
 def overview(request: HttpRequest) -> HttpResponse:
     sites = [
         {
-            "plan": takeover_plan.make(region, asks=False),
+            "plan": takeover_plan.build_plan(region, asks=False),
             "drills": drills.history(region)[:DRILLS_SHOWN],
             "schedule": drills.schedules().get(region),
         }
@@ -84,7 +87,7 @@ def overview(request: HttpRequest) -> HttpResponse:
 
 @page("failover/<str:region>/do/<str:name>/", "failover-do")
 @require_POST
-def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
+def run_action(request: HttpRequest, region: str, name: str) -> HttpResponse:
     if name not in BUTTONS:
         raise Http404
     action, permission, done = BUTTONS[name]
@@ -99,9 +102,9 @@ def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
 
 
 @page("failover/<str:region>/promote/", "failover-promote")
-@needs(SWITCH)
+@needs(SWITCH_PERMISSION)
 def promote(request: HttpRequest, region: str) -> HttpResponse:
-    current = takeover_plan.make(_partner_or_404(region), asks=request.method == "GET")
+    current = takeover_plan.build_plan(_partner_or_404(region), asks=request.method == "GET")
     form: Any = PromoteForm(
         request.POST or None, initial={"buckets": [row.bucket for row in current.movable]}
     )
@@ -116,7 +119,7 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
 
 
 @page("failover/<str:region>/release/", "failover-release")
-@needs(SWITCH)
+@needs(SWITCH_PERMISSION)
 def release(request: HttpRequest, region: str) -> HttpResponse:
     title = "Let both regions take writes"
     intro = (
@@ -131,7 +134,7 @@ def release(request: HttpRequest, region: str) -> HttpResponse:
 
 
 @page("failover/<str:region>/schedule/", "failover-schedule")
-@needs(PRACTISE)
+@needs(DRILL_PERMISSION)
 def schedule(request: HttpRequest, region: str) -> HttpResponse:
     stored = asdict(drills.schedules().get(_partner_or_404(region), drills.DrillSchedule()))
     form = ScheduleForm(request.POST or None, initial={n: v or None for n, v in stored.items()})

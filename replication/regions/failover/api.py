@@ -48,7 +48,7 @@ class OtherRegionSerializer(Serializer):
     )
 
     def validate_other_region(self, name: str) -> str:
-        return report_exchange.partner(name)
+        return report_exchange.require_partner(name)
 
 
 class NamesField(serializers.ListField):
@@ -106,7 +106,7 @@ class PlanView(APIView):
     @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Show the main site of each bucket, and what a fail-over to this region would lose."""
-        return takeover_plan.make(data["other_region"], data["buckets"])
+        return takeover_plan.build_plan(data["other_region"], data["buckets"])
 
 
 class PromoteView(APIView):
@@ -115,10 +115,10 @@ class PromoteView(APIView):
     @operation("failover_promote", body=PromotionSerializer, answer=PlanSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
         """Make this region the main site."""
-        operator_steps.require_own(data.pop("region"))
+        operator_steps.require_local_region(data.pop("region"))
         other = data.pop("other_region")
         operator_steps.promote(other, **data, author=request.user.get_username())
-        return takeover_plan.make(other, asks=False)
+        return takeover_plan.build_plan(other, asks=False)
 
 
 def _step_view(name: str) -> type[APIView]:
@@ -132,7 +132,7 @@ def _step_view(name: str) -> type[APIView]:
         @operation(f"failover_{name}", body=OtherRegionSerializer, answer=PlanSerializer)
         def post(self, request: Request, data: Data) -> object:
             operator_steps.STEPS[name](data["other_region"], author=request.user.get_username())
-            return takeover_plan.make(data["other_region"], asks=False)
+            return takeover_plan.build_plan(data["other_region"], asks=False)
 
     return StepView
 

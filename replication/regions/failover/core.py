@@ -63,7 +63,7 @@ class Decision:
         return self.phase in (Phase.COMPARING, Phase.HOLDING, Phase.DRAINED)
 
     @property
-    def main_now(self) -> str:
+    def current_main(self) -> str:
         return self.main if self.phase in (Phase.SWITCHED, Phase.DONE) else self.former
 
     @property
@@ -75,7 +75,7 @@ class Decision:
     def holds(self, region: str) -> bool:
         """Return whether a region must refuse writes."""
         hands_over = self.phase in (Phase.HOLDING, Phase.DRAINED) and self.main != region
-        return hands_over or self.main_now not in ("", region)
+        return hands_over or self.current_main not in ("", region)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,12 +152,14 @@ def parse(kind: type[T], value: object) -> T:
     if not isinstance(value, dict):
         raise TypeError(f"a {kind.__name__} must be an object")
     hints = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
-    return kind(**{name: _checked(hints[name], value[name]) for name in hints if name in value})
+    return kind(
+        **{name: _validate_field(hints[name], value[name]) for name in hints if name in value}
+    )
 
 
-def _checked(hint: Any, value: Any) -> Any:
+def _validate_field(hint: Any, value: Any) -> Any:
     if get_origin(hint):
-        return tuple(_checked(str, one) for one in value)
+        return tuple(_validate_field(str, one) for one in value)
     if issubclass(hint, str):
         is_valid = isinstance(value, str) and b"\0" not in value.encode()
     else:
@@ -167,7 +169,7 @@ def _checked(hint: Any, value: Any) -> Any:
     return hint(value)
 
 
-def advance(
+def advance_failover(
     group: Sequence[Decision], reports: Sequence[BucketReport], own: str, now_ms: int
 ) -> list[Decision]:
     """Return the decisions that change with region `own`'s next step of one fail-over.
@@ -190,11 +192,11 @@ def advance(
     stop = next((one.note for one in group if one.phase is Phase.CANCELLED), "")
     if not stop and (step := _next_phase(slowest, reports, is_new_site=is_new_site)):
         return [replace(one, phase=step, held_ms=one.held_ms or now_ms) for one in going]
-    stop = stop or _reason_to_stop(slowest, reports, now_ms)
-    return cancelled(going, own, stop) if stop else []
+    stop = stop or _cancel_reason(slowest, reports, now_ms)
+    return cancel_decisions(going, own, stop) if stop else []
 
 
-def cancelled(group: Sequence[Decision], own: str, reason: str) -> list[Decision]:
+def cancel_decisions(group: Sequence[Decision], own: str, reason: str) -> list[Decision]:
     """Return the decisions that region `own` may still cancel, as cancelled."""
     return [
         replace(one, phase=Phase.CANCELLED, note=reason)
@@ -216,7 +218,7 @@ def _next_phase(
     return Phase.DRAINED if is_ready else None
 
 
-def _reason_to_stop(decision: Decision, reports: Sequence[BucketReport], now_ms: int) -> str:
+def _cancel_reason(decision: Decision, reports: Sequence[BucketReport], now_ms: int) -> str:
     if decision.phase is not Phase.COMPARING:
         is_late = now_ms > decision.held_ms + 1000 * decision.hold_seconds
         reason = f"Not all changes arrived within {decision.hold_seconds} s of holding writes."

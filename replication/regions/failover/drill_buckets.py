@@ -22,7 +22,7 @@ from rs3gw.storage.errors import BucketNotEmpty
 from rs3gw.storage.models import Bucket
 
 
-def answer(region: str, name: str, action: str) -> dict[str, Any]:
+def handle_drill_step(region: str, name: str, action: str) -> dict[str, Any]:
     """Do one step of another region's drill, in the bucket that it has copied here."""
     bucket = selectors.find_bucket(name)
     is_theirs = bucket is not None and (bucket.owner, bucket.region) == (DRILL_OWNER, region)
@@ -30,29 +30,29 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
         raise ControlError(f"{settings.RS3GW_REGION} has no bucket for this drill.")
     match action:
         case "write":
-            return write(name)
+            return write_test_object(name)
         case "read":
-            return read(name)
+            return read_digests(name)
         case "promote":
             keys = [entry.key for entry in listing.all_versions(bucket)]
             operator_steps.promote(region, buckets=[name], force=True, author=f"drill of {region}")
             return {"keys": keys}
         case "remove":
-            remove(region, bucket)
+            remove_bucket(region, bucket)
             return {}
     raise ValueError("a drill has no such step")
 
 
-def _get(name: str) -> Bucket:
+def _get_drill_bucket(name: str) -> Bucket:
     bucket = selectors.get_bucket(name)
     if bucket.owner != DRILL_OWNER:
         raise ControlError(f"{name} belongs to an account, not to a drill. Run the drill again.")
     return bucket
 
 
-def write(name: str) -> dict[str, str]:
+def write_test_object(name: str) -> dict[str, str]:
     """Write a new object; return its key and SHA-256, or nothing if writes are held."""
-    bucket, key = _get(name), secrets.token_hex(8)
+    bucket, key = _get_drill_bucket(name), secrets.token_hex(8)
     # Test both kinds of bodies: those inside their events, and those that are sent separately.
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
@@ -64,10 +64,10 @@ def write(name: str) -> dict[str, str]:
     return {key: hashlib.sha256(data).hexdigest()}
 
 
-def read(name: str) -> dict[str, str]:
+def read_digests(name: str) -> dict[str, str]:
     """Read every object, and return the SHA-256 of its bytes by key."""
     digests = {}
-    for entry in listing.all_versions(_get(name)):
+    for entry in listing.all_versions(_get_drill_bucket(name)):
         digest = hashlib.sha256()
         for chunk in bodies.open_body(entry):
             digest.update(chunk)
@@ -75,11 +75,11 @@ def read(name: str) -> dict[str, str]:
     return digests
 
 
-def remove(region: str, bucket: Bucket) -> None:
+def remove_bucket(region: str, bucket: Bucket) -> None:
     """Remove a drill's bucket from this region, with its rules and jobs."""
     with transaction.atomic():
         if main_sites.find(region, bucket.name):
-            main_sites.forget(region, bucket.name)
+            main_sites.delete_decision(region, bucket.name)
         for rule in main_sites.rules_to(region).filter(bucket=bucket.name):
             rule_writes.delete_rule(rule=rule, author=main_sites.AUTHOR)
         for job in CopyJob.objects.filter(bucket=bucket.name):

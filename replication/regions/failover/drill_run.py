@@ -32,7 +32,7 @@ logger = logging.getLogger(__name__)
 WRITES = 20
 WRITE_PAUSE_SECONDS = 0.05
 POLL_SECONDS = 0.5
-ASK_SECONDS = 60.0
+REQUEST_TIMEOUT_SECONDS = 60.0
 INTERRUPTED = "The node that ran the drill was stopped. Run the drill again."
 
 
@@ -48,7 +48,7 @@ class DrillRun:
         try:
             self._prepare()
             self._fail_over()
-            self._return()
+            self._fail_back()
             self._verify()
         except Rs3gwError as error:
             problem = error.message
@@ -61,14 +61,14 @@ class DrillRun:
 
     def _prepare(self) -> None:
         self._begin(f"Create a bucket and copy it to {self._region}")
-        report_exchange.ask(self._region, FAILOVER, {"decisions": []})
+        report_exchange.call_region(self._region, FAILOVER, {"decisions": []})
         region = ReplicationRegion.objects.get(name=self._region)
         if not region.is_enabled:
             raise ControlError(f"Replication to {region.name} is paused.")
         bucket_writes.create_bucket(name=self._name, owner=DRILL_OWNER)
         rule_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
-        self._write_here()
-        self._wait(lambda: self._ask_partner("read") == self._written)
+        self._write_locally()
+        self._wait(lambda: self._request_step("read") == self._written)
         # The other region may ask any of our nodes which buckets are copied.
         self._wait(lambda: lag_reports.is_known_to_members(self._region, self._name))
 
@@ -76,11 +76,11 @@ class DrillRun:
         self._begin(f"Write, then force a fail-over to {self._region}")
         for _ in range(WRITES):
             clock.sleep(WRITE_PAUSE_SECONDS)
-            self._write_here()
+            self._write_locally()
         failed_at = clock.monotonic()
-        arrived = self._ask_partner("promote")["keys"]
+        arrived = self._request_step("promote")["keys"]
         missing = [at for key, at in self._written_at.items() if key not in arrived]
-        self._wait(self._write_there)
+        self._wait(self._write_remotely)
         self._begin(
             "Wait until this region holds writes and has sent the rest",
             rpo_seconds=round(failed_at - min(missing, default=failed_at), 3),
@@ -88,25 +88,26 @@ class DrillRun:
             rto_seconds=round(clock.monotonic() - failed_at, 3),
         )
         self._wait(lambda: self._phase() is Phase.DONE)
-        if self._write_here():
+        if self._write_locally():
             raise ControlError("The old main site still accepted a write.")
 
-    def _return(self) -> None:
+    def _fail_back(self) -> None:
         self._begin(f"Return by a planned fail-over while {self._region} takes writes")
         self._wait(
             lambda: operator_steps.promote(self._region, buckets=[self._name], author="drill")
         )
         self._wait(
             lambda: (
-                self._phase() is Phase.CANCELLED or (not self._write_there() and self._write_here())
+                self._phase() is Phase.CANCELLED
+                or (not self._write_remotely() and self._write_locally())
             )
         )
         if self._phase() is Phase.CANCELLED:
             decision = main_sites.find(self._region, self._name)
-            raise ControlError(takeover_plan.status_of(decision, self._region))
+            raise ControlError(takeover_plan.describe_status(decision, self._region))
         last_there, first_here = sorted(self._written_at.values())[-2:]
         # A planned fail-over promises that everything is here at its first write.
-        lost = self._written.items() - drill_buckets.read(self._name).items()
+        lost = self._written.items() - drill_buckets.read_digests(self._name).items()
         self._begin(
             "Read every object in both regions",
             return_seconds=round(first_here - last_there, 3),
@@ -118,7 +119,9 @@ class DrillRun:
 
     def _verify(self) -> None:
         def is_equal() -> bool:
-            differing = drill_buckets.read(self._name).items() ^ self._ask_partner("read").items()
+            differing = (
+                drill_buckets.read_digests(self._name).items() ^ self._request_step("read").items()
+            )
             self._drill = replace(self._drill, keys_different=len(dict(differing)))
             return not differing
 
@@ -159,15 +162,15 @@ class DrillRun:
         decision = main_sites.find(self._region, self._name)
         return decision.phase if decision else None
 
-    def _ask_partner(self, action: str) -> Any:
+    def _request_step(self, action: str) -> Any:
         message = DrillStep(bucket=self._name, action=action)
-        return report_exchange.ask(self._region, DRILL, message, ASK_SECONDS)
+        return report_exchange.call_region(self._region, DRILL, message, REQUEST_TIMEOUT_SECONDS)
 
-    def _write_here(self) -> bool:
-        return self._record_write(drill_buckets.write(self._name))
+    def _write_locally(self) -> bool:
+        return self._record_write(drill_buckets.write_test_object(self._name))
 
-    def _write_there(self) -> bool:
-        return self._record_write(self._ask_partner("write"))
+    def _write_remotely(self) -> bool:
+        return self._record_write(self._request_step("write"))
 
     def _record_write(self, written: dict[str, str]) -> bool:
         self._written |= written

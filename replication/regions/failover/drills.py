@@ -144,5 +144,5 @@ def save_schedule(region: str, schedule: DrillSchedule, *, author: str) -> None:
     check_schedule(schedule)
     value = None if schedule == DrillSchedule() else asdict(schedule)
     if value:
-        report_exchange.partner(region)
+        report_exchange.require_partner(region)
     put_register(scope=SCHEDULE_SCOPE, name=region, value=value, author=author)

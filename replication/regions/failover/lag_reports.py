@@ -34,7 +34,7 @@ from replication.models import (
     RefusedBucket,
     ReplicationEventRecord,
 )
-from replication.regions.copying.coverage import is_moving
+from replication.regions.copying.coverage import is_relocating_copies
 from replication.regions.failover import main_sites
 from replication.regions.failover.core import BucketReport, parse
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
@@ -44,14 +44,14 @@ from rs3gw.storage import clock_shards, rows
 from rs3gw.storage import selectors as storage
 
 
-def of_node(region: str) -> list[BucketReport]:
+def node_reports(region: str) -> list[BucketReport]:
     """Return this node's own counts.
 
     They are read in the order in which a write moves, so that none slips between two of them:
     holds, the log, then changes that a lane has set aside.
     """
     rules = list(main_sites.rules_to(region).filter(is_enabled=True))
-    pairs = {one.bucket: one.other_bucket for one in main_sites.made_with(region).values()}
+    pairs = {one.bucket: one.other_bucket for one in main_sites.decisions_with(region).values()}
     pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
     held_buckets = {bucket for bucket in pairs if write_holds.holding_region(bucket)}
     if any(rule.bucket in held_buckets for rule in rules):
@@ -61,7 +61,7 @@ def of_node(region: str) -> list[BucketReport]:
                 rows.observe_clock(shard, 0)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
-    in_log, arriving = rule_backlog.backlog_by_rule(), _arriving(region)
+    in_log, arriving = rule_backlog.backlog_by_rule(), _count_arriving(region)
     deliveries = (
         Delivery.objects.filter(
             lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
@@ -113,7 +113,7 @@ def of_node(region: str) -> list[BucketReport]:
     return reports
 
 
-def _arriving(region: str) -> Counter[str]:
+def _count_arriving(region: str) -> Counter[str]:
     running = [node.node_id for node in cluster.routable()]
     behind = Q(pk__in=[])
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=running)
@@ -123,30 +123,30 @@ def _arriving(region: str) -> Counter[str]:
     return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
 
 
-def _by_bucket(answer: BucketReports) -> dict[str, BucketReport]:
+def _parse_reports(answer: BucketReports) -> dict[str, BucketReport]:
     reports = [parse(BucketReport, one) for one in answer["buckets"]]
     return {one.bucket: one for one in reports}
 
 
-def _reports_of(nodes: Sequence[NodeInfo], region: str) -> list[dict[str, BucketReport]]:
+def _fetch_node_reports(nodes: Sequence[NodeInfo], region: str) -> list[dict[str, BucketReport]]:
     """Return each node's reports by bucket; none for a node that does not answer."""
     running = [node for node in nodes if node.state != NodeState.FAILED]
-    answers = call_many(running, NODE_REPORTS.parsed_by(_by_bucket), region).answers
+    answers = call_many(running, NODE_REPORTS.parsed_by(_parse_reports), region).answers
     return [answers.get(node.node_id, {}) for node in nodes]
 
 
 def is_known_to_members(region: str, bucket: str) -> bool:
     """Return whether all other running nodes know that a bucket is copied to a region."""
     others = [node for node in cluster.routable() if not node.is_self]
-    return all(bucket in reports for reports in _reports_of(others, region))
+    return all(bucket in reports for reports in _fetch_node_reports(others, region))
 
 
-def of_region(region: str) -> dict[str, BucketReport]:
+def region_reports(region: str) -> dict[str, BucketReport]:
     """Return the report of each common bucket, by its name here."""
     peers = cluster.peers()
-    answers = _reports_of(peers, region)
+    answers = _fetch_node_reports(peers, region)
     reports = {}
-    for local in of_node(region):
+    for local in node_reports(region):
         parts = [local]
         for node, answer in zip(peers, answers, strict=True):
             part = answer.get(local.bucket)
@@ -167,11 +167,11 @@ def of_region(region: str) -> dict[str, BucketReport]:
             arriving=sum(part.arriving for part in parts),
             blocker=max(part.blocker for part in parts),
         )
-        reports[local.bucket] = _with_jobs(_with_rules(total, region), region)
-    return dict(_of_former_owners(region)) | reports
+        reports[local.bucket] = _with_job_status(_with_rule_details(total, region), region)
+    return dict(_former_owner_reports(region)) | reports
 
 
-def _of_former_owners(region: str) -> Iterator[tuple[str, BucketReport]]:
+def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
     """Yield reports of the copied buckets whose names have passed to other accounts."""
     rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
     for rule in rules.exclude(pk__in=main_sites.rules_to(region)):
@@ -187,13 +187,13 @@ def _as_deleted(report: BucketReport) -> BucketReport:
     return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
 
 
-def _with_rules(report: BucketReport, region: str) -> BucketReport:
+def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
     local, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
     if bucket is None:
         return replace(_as_deleted(report), unfit=f"{local} has no bucket {report.bucket}.")
     enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
     rules = [rule for rule in enabled if rule.region == region]
-    notes = list(_notes(rules, enabled))
+    notes = list(_rule_caveats(rules, enabled))
     if rules and bucket_writes.get_bucket_setting(bucket, "lifecycle"):
         notes.append(
             f"The lifecycle rules in {local} are not copied, and do not run while writes are held "
@@ -218,13 +218,13 @@ def _with_rules(report: BucketReport, region: str) -> BucketReport:
         rpo_seconds=max((rule.rpo_seconds for rule in rules), default=0),
     )
     decided = main_sites.find(region, bucket.name)
-    if not rules and decided and decided.main_now == local:
+    if not rules and decided and decided.current_main == local:
         blocker = f"No enabled rule copies {bucket.name} from {local} to {region}: add one."
         return replace(report, blocker=blocker)
     return report
 
 
-def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
+def _rule_caveats(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
     if not rules:
         return
     local = settings.RS3GW_REGION
@@ -239,12 +239,12 @@ def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
         yield f"A rule from {local} to a third region does not forward the writes of other regions."
 
 
-def _with_jobs(report: BucketReport, region: str) -> BucketReport:
+def _with_job_status(report: BucketReport, region: str) -> BucketReport:
     jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
     copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
     rules = [rule for rule in selectors.rules_of(report.bucket) if rule.region == region]
     has_job = not all(map(job_owners.is_of_former_owner, copies.filter(state__in=OPEN_STATES)))
-    is_copying = has_job or any(map(is_moving, rules))
+    is_copying = has_job or any(map(is_relocating_copies, rules))
     report = replace(report, is_copying=report.is_sending and is_copying)
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
     if job is None or job_owners.is_of_former_owner(job):
@@ -264,7 +264,7 @@ def _with_jobs(report: BucketReport, region: str) -> BucketReport:
     )
 
 
-def compare(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
+def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
     """Start to compare a bucket with its copy; for a fail-over, also send what the copy lacks."""
     if report.is_sending and not report.blocker and (for_ms or report.compared not in OPEN_STATES):
         order = JobSpec(

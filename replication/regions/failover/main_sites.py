@@ -36,7 +36,7 @@ def _outranks(current: registers.Value, new: registers.Value) -> bool:
     return bool(current and new) and parse(Decision, current).rank > parse(Decision, new).rank
 
 
-def by_region() -> dict[str, dict[str, Decision]]:
+def decisions_by_region() -> dict[str, dict[str, Decision]]:
     """Return all decisions, by the other region and the bucket's name here.
 
     A decision about a deleted bucket does not count while another account has its name.
@@ -49,8 +49,8 @@ def by_region() -> dict[str, dict[str, Decision]]:
     return decisions
 
 
-def made_with(region: str) -> dict[str, Decision]:
-    return by_region().get(region, {})
+def decisions_with(region: str) -> dict[str, Decision]:
+    return decisions_by_region().get(region, {})
 
 
 def find(region: str, bucket: str) -> Decision | None:
@@ -65,10 +65,10 @@ def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
     return BucketReplicationConfig.in_effect.filter(region__name=region).select_related("region")
 
 
-def record(region: str, decisions: Iterable[Decision]) -> None:
+def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
     """Store and carry out those decisions that outrank the known ones."""
     with transaction.atomic():
-        known = made_with(region)
+        known = decisions_with(region)
         for one in decisions:
             if one.bucket in known and one.rank <= known[one.bucket].rank:
                 continue
@@ -77,18 +77,18 @@ def record(region: str, decisions: Iterable[Decision]) -> None:
                 # The decision about another account's bucket must not outrank this one.
                 delete_register(scope=SCOPE, name=name, author=AUTHOR)
             put_register(scope=SCOPE, name=name, value=asdict(one), author=one.author)
-            _carry_out(region, one)
+            _apply_decision(region, one)
 
 
-def enforce(region: str) -> None:
+def reapply_decisions(region: str) -> None:
     """Repair holds and rules after two nodes have carried out different decisions at once."""
-    for bucket in made_with(region):
+    for bucket in decisions_with(region):
         with transaction.atomic():
             if current := find(region, bucket):
-                _carry_out(region, current)
+                _apply_decision(region, current)
 
 
-def forget(region: str, bucket: str) -> None:
+def delete_decision(region: str, bucket: str) -> None:
     """Drop a bucket's decision: it takes writes again, and its rules copy them."""
     with transaction.atomic():
         delete_register(scope=SCOPE, name=f"{region}/{bucket}", author=AUTHOR)
@@ -96,7 +96,7 @@ def forget(region: str, bucket: str) -> None:
         _set_hold(region, bucket, is_held=False)
 
 
-def _carry_out(region: str, decision: Decision) -> None:
+def _apply_decision(region: str, decision: Decision) -> None:
     is_held = decision.holds(settings.RS3GW_REGION)
     if not is_held and not decision.is_under_way:
         _end_standby(region, decision.bucket, keeps_new=decision.phase is not Phase.CANCELLED)
@@ -143,13 +143,13 @@ def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None
     put_register(scope=STANDBY_SCOPE, name=name, value={"is_new": True}, author=author)
 
 
-def switch_rules_off(region: str, bucket: str) -> None:
+def disable_rules(region: str, bucket: str) -> None:
     """Switch a bucket's rules off, except those that also copy a third region's writes."""
     if pairing_keys.partners(Share.RULES).keys() - {region}:
         return
     for rule in rules_to(region).filter(bucket=bucket, is_enabled=True, forwards=False, home=""):
         put_register(scope=STANDBY_SCOPE, name=rule.name, value={"is_new": False}, author=AUTHOR)
-        _switch(rule, is_enabled=False)
+        _set_rule_enabled(rule, is_enabled=False)
 
 
 def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
@@ -158,11 +158,11 @@ def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
             if standby["is_new"] and not keeps_new:
                 rule_writes.delete_rule(rule=rule, author=AUTHOR)
             else:
-                _switch(rule, is_enabled=True)
+                _set_rule_enabled(rule, is_enabled=True)
             delete_register(scope=STANDBY_SCOPE, name=rule.name, author=AUTHOR)
 
 
-def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
+def _set_rule_enabled(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
     rule = row.to_rule()
     options: Any = {name: getattr(rule, name) for name in OPTION_NAMES} | {"is_enabled": is_enabled}
     rule_writes.save_rule(
@@ -176,4 +176,4 @@ def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
     )
     if is_enabled and rule.read_through:
         # No transaction may wait for a region that is cut off.
-        transaction.on_commit(lambda: allowed_buckets.send(rule), robust=True)
+        transaction.on_commit(lambda: allowed_buckets.send_offer(rule), robust=True)

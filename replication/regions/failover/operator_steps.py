@@ -15,13 +15,13 @@ from replication.regions.failover.core import (
     HOLD_SECONDS_MAX,
     Decision,
     Phase,
-    cancelled,
+    cancel_decisions,
 )
 from replication.regions.failover.takeover_plan import FailoverBucket, FailoverPlan
 from rs3gw.common import clock
 
 
-def require_own(region: str) -> None:
+def require_local_region(region: str) -> None:
     if region != settings.RS3GW_REGION:
         raise ControlError(
             f"This node is in {settings.RS3GW_REGION}. A region can only make itself the main "
@@ -46,9 +46,9 @@ def promote(
         raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot hold writes.")
     if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
         raise ControlError(f"Writes can be held for 1 to {HOLD_SECONDS_MAX} seconds.")
-    current = takeover_plan.make(region, buckets)
-    rows = check(current, buckets, force=force)
-    at_ms = _next_ms(region)
+    current = takeover_plan.build_plan(region, buckets)
+    rows = check_promotion(current, buckets, force=force)
+    at_ms = _next_decision_ms(region)
     promoted = [
         Decision(
             bucket=row.bucket,
@@ -71,13 +71,15 @@ def promote(
         for theirs in takeover_plan.last_report(region)[1]:
             if theirs.other_bucket in names and not theirs.has_no_bucket:
                 main_sites.prepare_reverse_rule(region, theirs, author)
-        main_sites.record(region, promoted)
+        main_sites.record_decisions(region, promoted)
     if current.is_reachable:
-        report_exchange.sync(region)
+        report_exchange.exchange_reports(region)
     return promoted
 
 
-def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
+def check_promotion(
+    current: FailoverPlan, buckets: Sequence[str], *, force: bool
+) -> list[FailoverBucket]:
     """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
 
     A bucket that was deleted or has another owner is left out, and the plan names it.
@@ -111,52 +113,59 @@ def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list
     return rows
 
 
-def _next_ms(region: str) -> int:
-    return max([clock.now_ms(), *(one.at_ms + 1 for one in main_sites.made_with(region).values())])
+def _next_decision_ms(region: str) -> int:
+    return max(
+        [clock.now_ms(), *(one.at_ms + 1 for one in main_sites.decisions_with(region).values())]
+    )
 
 
-def _current(region: str) -> list[Decision]:
-    report_exchange.sync(region)
-    known = main_sites.made_with(region)
+def _synced_decisions(region: str) -> list[Decision]:
+    report_exchange.exchange_reports(region)
+    known = main_sites.decisions_with(region)
     return [one for name, one in known.items() if not name.startswith(DRILL_PREFIX)]
 
 
 def cancel(region: str, *, author: str) -> None:
     """Cancel a planned fail-over; the old site takes writes again."""
-    under_way = [one for one in _current(region) if one.is_under_way]
+    under_way = [one for one in _synced_decisions(region) if one.is_under_way]
     if not under_way:
         raise ControlError("No fail-over is in progress.")
-    stopped = cancelled(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
+    stopped = cancel_decisions(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
     if not stopped:
         raise ControlError(
             f"{region} may have taken over already. Cancel the fail-over there, or force a "
             "fail-over to this region."
         )
-    main_sites.record(region, stopped)
+    main_sites.record_decisions(region, stopped)
 
 
 def release(region: str, *, author: str) -> None:
     """Let both regions take writes; the rules that a fail-over switched off copy again."""
-    known = [one for one in _current(region) if one.main_now or one.is_under_way]
+    known = [one for one in _synced_decisions(region) if one.current_main or one.is_under_way]
     if not known:
         raise ControlError("No bucket has a main site: both regions already accept writes.")
     both = Decision(
-        bucket="", other_bucket="", main="", at_ms=_next_ms(region), phase=Phase.DONE, author=author
+        bucket="",
+        other_bucket="",
+        main="",
+        at_ms=_next_decision_ms(region),
+        phase=Phase.DONE,
+        author=author,
     )
-    main_sites.record(
+    main_sites.record_decisions(
         region, [replace(both, bucket=one.bucket, other_bucket=one.other_bucket) for one in known]
     )
 
 
 def compare(region: str, *, author: str) -> None:
     """Let both regions look for keys that the other one lacks; this changes no object."""
-    report_exchange.sync(region, compare=True)
+    report_exchange.exchange_reports(region, compare=True)
     site_report, theirs = takeover_plan.last_report(region)
     if site_report.error:
         raise ControlError(f"A comparison needs both regions. {site_report.error}")
-    ours = lag_reports.of_region(region).values()
+    ours = lag_reports.region_reports(region).values()
     for report in ours:
-        lag_reports.compare(region, report, author)
+        lag_reports.start_comparison(region, report, author)
     if blocker := max((one.blocker for one in (*theirs, *ours) if one.is_sending), default=""):
         raise ControlError(f"Not every bucket is compared. {blocker}")
 

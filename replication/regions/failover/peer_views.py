@@ -18,18 +18,20 @@ from replication.regions.region_endpoints import (
 @serve(FAILOVER, {ControlError: 409})
 def decisions(caller: Caller, message: dict[str, Any]) -> dict[str, Any]:
     with parsing_request():
-        return report_exchange.answer(report_exchange.partner(caller.region), message)
+        return report_exchange.handle_exchange(
+            report_exchange.require_partner(caller.region), message
+        )
 
 
 @serve(DRILL, {ControlError: 409})
 def drill_step(caller: Caller, step: DrillStep) -> dict[str, Any]:
     with parsing_request():
-        return drill_buckets.answer(
-            report_exchange.partner(caller.region), step["bucket"], step["action"]
+        return drill_buckets.handle_drill_step(
+            report_exchange.require_partner(caller.region), step["bucket"], step["action"]
         )
 
 
 @serve(NODE_REPORTS)
 def node_reports(_: Caller, region: str) -> BucketReports:
-    buckets = lag_reports.of_node(region) if region in report_exchange.partners() else []
+    buckets = lag_reports.node_reports(region) if region in report_exchange.partners() else []
     return {"buckets": [asdict(one) for one in buckets]}

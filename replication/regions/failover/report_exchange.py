@@ -39,7 +39,7 @@ def partners() -> list[str]:
     return sorted(pairing_keys.partners(Share.FAILOVER))
 
 
-def partner(name: str = "") -> str:
+def require_partner(name: str = "") -> str:
     """Return the named region, or the only one, if it has agreed; else raise `ControlError`."""
     matching = [one for one in partners() if name in ("", one)]
     if not matching:
@@ -50,7 +50,7 @@ def partner(name: str = "") -> str:
     return matching[0]
 
 
-def ask(
+def call_region(
     region: str,
     endpoint: Endpoint[Request, dict[str, Any]],
     request: Request,
@@ -70,11 +70,13 @@ def ask(
         raise BrokenAnswer(f"The answer of {region} is unreadable. Is it upgraded?") from None
 
 
-def sync(region: str, *, compare: bool = False) -> None:
+def exchange_reports(region: str, *, compare: bool = False) -> None:
     """Exchange decisions with a region, and store its report or why there is none."""
     fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
     try:
-        reply = ask(region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare})
+        reply = call_region(
+            region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare}
+        )
         fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
         _merge_decisions(region, reply)
     except PeerError as error:
@@ -87,22 +89,22 @@ def sync(region: str, *, compare: bool = False) -> None:
     SiteReport.objects.update_or_create(region=region, defaults=fields)
 
 
-def answer(region: str, message: Mapping[str, Any]) -> dict[str, object]:
-    """Answer another region's `sync`."""
+def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object]:
+    """Answer another region's `exchange_reports`."""
     _merge_decisions(region, message)
     if message.get("compare"):
-        for report in lag_reports.of_region(region).values():
-            lag_reports.compare(region, report, f"region {region}")
-    buckets = [asdict(one) for one in lag_reports.of_region(region).values()]
+        for report in lag_reports.region_reports(region).values():
+            lag_reports.start_comparison(region, report, f"region {region}")
+    buckets = [asdict(one) for one in lag_reports.region_reports(region).values()]
     return {"decisions": _local_decisions(region), "buckets": buckets}
 
 
 def _local_decisions(region: str) -> list[dict[str, Any]]:
-    return [asdict(one) for one in main_sites.made_with(region).values()]
+    return [asdict(one) for one in main_sites.decisions_with(region).values()]
 
 
 def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
-    known, newer = main_sites.made_with(region), []
+    known, newer = main_sites.decisions_with(region), []
     for value in message["decisions"]:
         decision = parse(Decision, value)
         decision = replace(
@@ -122,7 +124,7 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
     if not newer:
         return
     with audit_trail.collect_changes() as changes:
-        main_sites.record(region, newer)
+        main_sites.record_decisions(region, newer)
     if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
         who = f"region {region}"
         audit.record(
@@ -169,7 +171,7 @@ def _has_objects_of(region: str, bucket: str) -> bool:
     return ObjectVersion.objects.filter(written_there, bucket__in=buckets).exists()
 
 
-def is_common(region: str, bucket: str) -> bool:
+def is_common_bucket(region: str, bucket: str) -> bool:
     """Return whether a bucket is copied to or from a region."""
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
     return (

@@ -17,7 +17,7 @@ from django.db import transaction
 
 from cluster.errors import PeerError
 from replication.log.status import member_progress
-from replication.regions.copying.job_scheduler import is_ours
+from replication.regions.copying.job_scheduler import is_assigned_here
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import (
     drill_buckets,
@@ -26,7 +26,7 @@ from replication.regions.failover import (
     main_sites,
     report_exchange,
 )
-from replication.regions.failover.core import Decision, Phase, advance
+from replication.regions.failover.core import Decision, Phase, advance_failover
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
 from replication.regions.region_endpoints import DRILL, DrillStep
 from rs3gw.common import clock, identity, stopping
@@ -65,11 +65,11 @@ def _start_region_threads() -> None:
 
 def _delete_obsolete_decisions() -> None:
     partners = report_exchange.partners()
-    for region, known in main_sites.by_region().items():
+    for region, known in main_sites.decisions_by_region().items():
         for bucket in known:
             is_stray = bucket.startswith(DRILL_PREFIX) and not selectors.find_bucket(bucket)
             if (region not in partners or is_stray) and _is_coordinator():
-                main_sites.forget(region, bucket)
+                main_sites.delete_decision(region, bucket)
 
 
 def _start_thread(name: str, work: Callable[[], object]) -> None:
@@ -92,13 +92,13 @@ def _start_thread(name: str, work: Callable[[], object]) -> None:
 
 
 def _is_coordinator() -> bool:
-    return member_progress.is_active_member() and is_ours("failover")
+    return member_progress.is_active_member() and is_assigned_here("failover")
 
 
 def _watch_region(region: str) -> None:
     seen, due_at = None, 0.0
     while not stopping.is_stopping():
-        known = main_sites.made_with(region)
+        known = main_sites.decisions_with(region)
         is_urgent = any(one.phase in (Phase.HOLDING, Phase.DRAINED) for one in known.values())
         if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_coordinator()):
             if region not in report_exchange.partners():
@@ -110,19 +110,19 @@ def _watch_region(region: str) -> None:
 
 
 def _run_round(region: str) -> None:
-    report_exchange.sync(region)
+    report_exchange.exchange_reports(region)
     if _is_coordinator():
-        take_steps(region)
+        advance_failovers(region)
     run_drills(region)
 
 
-def take_steps(region: str) -> None:
+def advance_failovers(region: str) -> None:
     """Take this region's next step of each fail-over."""
-    main_sites.enforce(region)
-    known = main_sites.made_with(region).values()
+    main_sites.reapply_decisions(region)
+    known = main_sites.decisions_with(region).values()
     if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
         return
-    local, groups = lag_reports.of_region(region), defaultdict[object, list[Decision]](list)
+    local, groups = lag_reports.region_reports(region), defaultdict[object, list[Decision]](list)
     for decision in (one for one in known if one.bucket in local):
         groups[decision.at_ms, decision.main].append(decision)
         report = local[decision.bucket]
@@ -132,16 +132,16 @@ def take_steps(region: str) -> None:
             has_failed and clock.now_ms() > report.compared_ms + COMPARE_AGAIN_MS
         )
         if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
-            lag_reports.compare(region, report, decision.author, for_ms=decision.at_ms)
+            lag_reports.start_comparison(region, report, decision.author, for_ms=decision.at_ms)
     for group in groups.values():
         group_reports = [local[decision.bucket] for decision in group]
-        if changed := advance(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
+        if changed := advance_failover(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
             with transaction.atomic():
-                main_sites.record(region, changed)
+                main_sites.record_decisions(region, changed)
                 for new in changed:
                     if new.phase is Phase.DONE and main_sites.find(region, new.bucket) == new:
-                        main_sites.switch_rules_off(region, new.bucket)
-            report_exchange.sync(region)
+                        main_sites.disable_rules(region, new.bucket)
+            report_exchange.exchange_reports(region)
 
 
 def run_drills(region: str) -> None:
@@ -174,9 +174,9 @@ def _remove_drill_buckets() -> None:
         is_abandoned = clock.now() - bucket.created_at.timestamp() > ABANDONED_SECONDS
         if not ((has_ended or is_abandoned) and _is_coordinator()):
             continue
-        drill_buckets.remove(drill.other_region if drill else bucket.region, bucket)
+        drill_buckets.remove_bucket(drill.other_region if drill else bucket.region, bucket)
         if drill:
             # If the other region does not answer, it removes its copy later by itself.
             with suppress(PeerError):
                 message = DrillStep(bucket=bucket.name, action="remove")
-                report_exchange.ask(drill.other_region, DRILL, message)
+                report_exchange.call_region(drill.other_region, DRILL, message)

@@ -106,7 +106,7 @@ class FailoverPlan:
         return [row for row in self.buckets if not row.unfit and row.main_site != done]
 
 
-def status_of(decision: Decision | None, region: str) -> str:
+def describe_status(decision: Decision | None, region: str) -> str:
     if decision is None or not decision.main:
         return "No main site: both regions take writes."
     old = settings.RS3GW_REGION if decision.main == region else region
@@ -120,31 +120,31 @@ def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
     return site_report, [parse(BucketReport, one) for one in site_report.buckets]
 
 
-def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> FailoverPlan:
+def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> FailoverPlan:
     """Return the plan for some or all common buckets; with `asks`, fetch a new report first."""
     if asks:
-        report_exchange.sync(region)
+        report_exchange.exchange_reports(region)
     last, reported = last_report(region)
     age_seconds = max(0.0, clock.now() - last.heard_at.timestamp()) if last.heard_at else 0.0
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     rows, theirs = [], {}
-    for here, there in _pairs(lag_reports.of_region(region), reported):
+    for here, there in _paired_reports(lag_reports.region_reports(region), reported):
         name = here.bucket
         if name not in buckets if buckets else name.startswith(DRILL_PREFIX):
             continue
         theirs[name] = there
-        row = _row(region, here, there, 0.0 if is_reachable else age_seconds)
+        row = _bucket_row(region, here, there, 0.0 if is_reachable else age_seconds)
         is_copied = any(one.is_sending or one.is_deleted for one in (here, there))
         if is_copied or row.main_site or row.is_held:
             rows.append(row)
     notes = []
     if left_out := [row.bucket for row in rows if row.is_left_out]:
         notes.append(f"A fail-over leaves out: {', '.join(left_out)}.")
-    if Share.USERS not in pairing_keys.agreed(region):
+    if Share.USERS not in pairing_keys.agreed_shares(region):
         notes.append("The regions do not share users: applications need access keys in both.")
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
     if last.heard_at:
-        loss = _loss(region, rows, None if is_reachable else age_seconds)
+        loss = _describe_loss(region, rows, None if is_reachable else age_seconds)
     shown = [theirs[row.bucket] for row in rows]
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
         loss += (
@@ -161,7 +161,7 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     )
 
 
-def _pairs(
+def _paired_reports(
     ours: Mapping[str, BucketReport], reported: Sequence[BucketReport]
 ) -> Iterator[tuple[BucketReport, BucketReport]]:
     """Yield both regions' reports of each bucket, by its name here."""
@@ -183,17 +183,17 @@ def _pairs(
         yield here, there
 
 
-def _row(
+def _bucket_row(
     region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
     local, name = settings.RS3GW_REGION, here.bucket
     bucket, decision = selectors.find_bucket(name), main_sites.find(region, name)
     unfit = here.unfit or there.unfit
-    why_left_out = _why_left_out(region, bucket, here, there)
+    why_left_out = _exclusion_reason(region, bucket, here, there)
     is_complete = there.is_sending and not (there.waiting or there.is_copying or there.blocker)
     if bucket is None or why_left_out:
         unfit = why_left_out
-    elif not (decision or is_complete or report_exchange.is_common(region, name)):
+    elif not (decision or is_complete or report_exchange.is_common_bucket(region, name)):
         unfit = f"No data for this bucket has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
@@ -209,7 +209,7 @@ def _row(
     return FailoverBucket(
         bucket=name,
         other_bucket=there.bucket,
-        main_site=decision.main_now if decision else "",
+        main_site=decision.current_main if decision else "",
         is_held=bool(bucket and bucket.writes_held_for),
         missing_changes=there.waiting,
         missing_bytes=there.waiting_bytes,
@@ -217,7 +217,7 @@ def _row(
         estimated_changes=math.ceil(there.changes_per_minute * report_age_seconds / 60),
         unsent_changes=here.waiting,
         conflicts=conflicts,
-        status=status_of(decision, region),
+        status=describe_status(decision, region),
         unfit=unfit,
         is_left_out=bool(why_left_out),
         blocker=there.blocker,
@@ -238,7 +238,7 @@ def _row(
     )
 
 
-def _why_left_out(
+def _exclusion_reason(
     region: str, bucket: Bucket | None, here: BucketReport, there: BucketReport
 ) -> str:
     """Return why the regions no longer have a bucket in common; "" if they have."""
@@ -251,7 +251,9 @@ def _why_left_out(
     return ""
 
 
-def _loss(region: str, rows: Sequence[FailoverBucket], report_age_seconds: float | None) -> str:
+def _describe_loss(
+    region: str, rows: Sequence[FailoverBucket], report_age_seconds: float | None
+) -> str:
     changes = sum(row.missing_changes for row in rows)
     size = format_bytes(sum(row.missing_bytes for row in rows))
     missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"

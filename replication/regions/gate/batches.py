@@ -48,7 +48,7 @@ class Gate:
             checked = self._check(event)
             if isinstance(checked, Refusal):
                 return self._result(event, checked)
-            return secrets_between_regions.from_region(checked, self._secrets)
+            return secrets_between_regions.unseal_from_region(checked, self._secrets)
         except SealError as error:
             return self._result(event, Refusal("parked", Cause.SEALED, error.message))
         except _MALFORMED as error:
@@ -57,10 +57,10 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        return delete_counts.screen(events, self._region)
+        return delete_counts.split_held_deletes(events, self._region)
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
-        checked = protection.check(event, bucket)
+        checked = protection.check_change(event, bucket)
         return self._result(event, checked) if isinstance(checked, Refusal) else checked
 
     def record_refusals(self) -> None:
@@ -88,7 +88,7 @@ class Gate:
 
     def _check(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         if event.kind in REGISTER_KINDS:
-            code, reason = pairing_keys.refusal(event, self._region)
+            code, reason = pairing_keys.register_refusal(event, self._region)
             if code:
                 return Refusal(code, Cause.NOT_SHARED, reason)
         if event.origin_region == settings.RS3GW_REGION:
@@ -102,7 +102,7 @@ class Gate:
         decision = self._decide(event)
         if isinstance(decision, Refusal):
             return decision
-        checked = change_rights.check(event, decision)
+        checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entries.TOMBSTONE_KINDS
         if is_delete and bucket and bucket.history and not isinstance(checked, Refusal):
@@ -117,7 +117,7 @@ class Gate:
         created_by = event.payload.get("owner") if event.kind == EventKind.CREATE_BUCKET else ""
         cache_key = event.bucket, event.bucket_incarnation, str(created_by)
         if cache_key not in self._decisions:
-            source = self._source_of(event)
+            source = self._source_bucket_of(event)
             if source is None:
                 return Refusal("stale_bucket")
             self._decisions[cache_key] = source, self._admit(source)
@@ -126,13 +126,15 @@ class Gate:
         return decision
 
     def _admit(self, source: Source) -> Admitted | Refusal:
-        decision = destination_buckets.admit(self._region, source, self._first.get(source.name))
+        decision = destination_buckets.admit_source(
+            self._region, source, self._first.get(source.name)
+        )
         if isinstance(decision, Refused):
             return Refusal("parked", Cause.NOT_ALLOWED, decision.reason)
         self._first.setdefault(source.name, source)
         return decision
 
-    def _source_of(self, event: ReplicationEvent) -> Source | None:
+    def _source_bucket_of(self, event: ReplicationEvent) -> Source | None:
         """Return what the batch says of an event's bucket; None if that is unknown."""
         incarnation = str(UUID(event.bucket_incarnation))
         record: Mapping[str, Any] | None = self._records.get(event.bucket_incarnation)

@@ -15,7 +15,7 @@ from replication.core.failure_causes import Cause
 from replication.core.setting_table import SETTINGS, Scope
 from replication.log import entries
 from replication.regions.gate import s3_rules
-from replication.regions.gate.core.bucket_admission import Way
+from replication.regions.gate.core.bucket_admission import AdmissionMode
 from replication.regions.gate.core.locks import KEPT_BY
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
@@ -35,7 +35,7 @@ _LOCK_WITHOUT_DEFAULT = (
 _IGNORED = Refusal("superseded")
 
 
-def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
+def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
     if admitted.is_copy:
         return _with_default_retention(copy_policies.with_name_of_copy(event), admitted)
@@ -48,7 +48,7 @@ def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Ref
 
 def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     if event.kind == EventKind.CREATE_BUCKET:
-        return event if admitted.way is Way.SAME_BUCKET else Refusal("duplicate")
+        return event if admitted.way is AdmissionMode.SAME_BUCKET else Refusal("duplicate")
     name = copy_policies.setting_of(event)
     if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
         return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})
@@ -62,13 +62,13 @@ def _needs_object_lock(admitted: Admitted) -> bool:
     """Return whether Object Lock must be turned on for the locks of an account's own versions."""
     if admitted.is_of_other_account:
         return False
-    return admitted.bucket is None or not s3_rules.known().has_object_lock(admitted.bucket)
+    return admitted.bucket is None or not s3_rules.current_rules().has_object_lock(admitted.bucket)
 
 
 def _check_key_change(
     event: ReplicationEvent, admitted: Admitted, bucket: Bucket
 ) -> ReplicationEvent | Refusal:
-    if refusal := _refused_by_policy(event, admitted, bucket):
+    if refusal := _policy_refusal(event, admitted, bucket):
         return refusal
     if admitted.is_of_other_account and (missing := _missing_setting(event, bucket)):
         reason = f"the owner of {bucket.name} must turn on {missing} for this change"
@@ -76,7 +76,7 @@ def _check_key_change(
     if event.kind in entries.OBJECT_KINDS:
         return _with_default_retention(_with_bucket_rules(event, admitted, bucket), admitted)
     is_acl = event.kind == EventKind.PUT_OBJECT_ACL
-    if is_acl and not _takes_acl(event.payload.get("value"), admitted, bucket):
+    if is_acl and not _accepts_acl(event.payload.get("value"), admitted, bucket):
         return _IGNORED
     return event
 
@@ -94,15 +94,13 @@ def _missing_setting(event: ReplicationEvent, bucket: Bucket) -> str:
             change.name in (RETENTION, LEGAL_HOLD) for change in entries.changed_attributes(event)
         )
     )
-    return "Object Lock" if is_lock and not s3_rules.known().has_object_lock(bucket) else ""
+    return "Object Lock" if is_lock and not s3_rules.current_rules().has_object_lock(bucket) else ""
 
 
-def _refused_by_policy(
-    event: ReplicationEvent, admitted: Admitted, bucket: Bucket
-) -> Refusal | None:
-    rules, account = s3_rules.known(), admitted.source.account
+def _policy_refusal(event: ReplicationEvent, admitted: Admitted, bucket: Bucket) -> Refusal | None:
+    rules, account = s3_rules.current_rules(), admitted.source.account
     action = "s3:ReplicateDelete" if event.kind in _DELETE_KINDS else "s3:ReplicateObject"
-    if admitted.way is Way.BY_POLICY:
+    if admitted.way is AdmissionMode.BY_POLICY:
         is_allowed = rules.allows(bucket, account, action, event.key)
     else:
         is_allowed = not rules.denies(bucket, account, action, event.key)
@@ -112,10 +110,10 @@ def _refused_by_policy(
     return Refusal("parked", Cause.NOT_ALLOWED, reason)
 
 
-def _takes_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
+def _accepts_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
     if admitted.is_of_other_account or not isinstance(acl, Mapping):
         return False
-    rules = s3_rules.known()
+    rules = s3_rules.current_rules()
     return not (rules.blocks_public_acls(bucket) and rules.is_public_acl(acl))
 
 
@@ -127,13 +125,13 @@ def _with_bucket_rules(
     headers = dict(payload.get("headers", {}))
     if admitted.is_of_other_account:
         headers["owner"] = bucket.owner
-    if "acl" in headers and not _takes_acl(headers["acl"], admitted, bucket):
+    if "acl" in headers and not _accepts_acl(headers["acl"], admitted, bucket):
         del headers["acl"]
     if "changes" in payload:
         payload["changes"] = [
             change
             for change in payload["changes"]
-            if change[0] != ACL or _takes_acl(change[1], admitted, bucket)
+            if change[0] != ACL or _accepts_acl(change[1], admitted, bucket)
         ]
     return replace(event, payload={**payload, "headers": headers})
 
@@ -145,7 +143,7 @@ def _with_default_retention(event: ReplicationEvent, admitted: Admitted) -> Repl
     lock = headers.get("lock", {})
     # Counted from the write, so that every node that receives it stores the same date.
     written_at = clock.from_ms(hlc.physical_ms(event.hlc))
-    retention = s3_rules.known().default_retention(admitted.bucket, written_at)
+    retention = s3_rules.current_rules().default_retention(admitted.bucket, written_at)
     if lock.get("mode") or not retention:
         return event
     lock = {**lock, **retention, KEPT_BY: settings.RS3GW_REGION}

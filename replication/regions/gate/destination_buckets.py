@@ -12,7 +12,7 @@ from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import bucket_admission
-from replication.regions.gate.core.bucket_admission import Holder, Refused, Source, Way
+from replication.regions.gate.core.bucket_admission import AdmissionMode, Holder, Refused, Source
 from replication.regions.openings import services as openings
 from rs3gw.common import clock, database
 from rs3gw.storage import selectors
@@ -35,7 +35,7 @@ class Admitted:
     """
 
     source: Source
-    way: Way
+    way: AdmissionMode
     bucket: Bucket | None
     incarnation: str
     is_copy: bool
@@ -44,10 +44,10 @@ class Admitted:
     @property
     def is_of_other_account(self) -> bool:
         """Whether the source's account may write there only because the bucket was opened."""
-        return self.way in (Way.OPENED, Way.BY_POLICY)
+        return self.way in (AdmissionMode.OPENED, AdmissionMode.BY_POLICY)
 
 
-def admit(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
+def admit_source(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
     """Decide about the changes that a paired region sends for one of its buckets.
 
     Args:
@@ -68,7 +68,7 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
         holder_incarnation = str(bucket.incarnation)
     elif first is not None:
         holder, holder_incarnation = Holder.copy_of(first), first.incarnation
-    way = bucket_admission.admit(
+    way = bucket_admission.admit_bucket(
         source, holder, sender=region, has_same_accounts=has_same_accounts, is_known=is_known
     )
     if isinstance(way, Refused):
@@ -76,13 +76,15 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
     if holder is None and not is_known and _may_lose_name(source):
         return Refused(f"{source.account} must create the bucket {source.name} there first")
     homes = {source.home_region} if holder is None else holder.home_regions
-    is_copy = way is Way.SAME_BUCKET and settings.RS3GW_REGION not in homes
-    incarnation = source.incarnation if way is Way.SAME_BUCKET else holder_incarnation
-    gives_retention = way is not Way.SAME_BUCKET or (is_copy and _has_own_default(bucket))
+    is_copy = way is AdmissionMode.SAME_BUCKET and settings.RS3GW_REGION not in homes
+    incarnation = source.incarnation if way is AdmissionMode.SAME_BUCKET else holder_incarnation
+    gives_retention = way is not AdmissionMode.SAME_BUCKET or (
+        is_copy and _has_local_default_retention(bucket)
+    )
     return Admitted(source, way, bucket, incarnation, is_copy, gives_retention)
 
 
-def destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
+def find_destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
     """Return the bucket here into which a region's changes for a name and incarnation go.
 
     Args:
@@ -92,23 +94,23 @@ def destination(region: str, name: str, incarnation: str, account: str = "") -> 
     if not account:
         return selectors.find_bucket(name)
     source = Source(name=name, incarnation=incarnation, account=account, home_region=region)
-    decision = admit(region, source)
+    decision = admit_source(region, source)
     return decision.bucket if isinstance(decision, Admitted) else None
 
 
-def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
+def accepts_object_acl(bucket: Bucket, account: str = "") -> bool:
     """Return whether every access list of an account's objects is applied in a bucket here."""
     if account not in ("", bucket.owner):
         return False
     is_own = bucket.region == settings.RS3GW_REGION
-    return not (is_own and s3_rules.known().blocks_public_acls(bucket))
+    return not (is_own and s3_rules.current_rules().blocks_public_acls(bucket))
 
 
-def _has_own_default(copy: Bucket | None) -> bool:
+def _has_local_default_retention(copy: Bucket | None) -> bool:
     """Return whether a copy has a default retention that was set here, not by its source."""
     if copy is None or not copy.versioning:
         return False
-    if not s3_rules.known().default_retention(copy, clock.utcnow()):
+    if not s3_rules.current_rules().default_retention(copy, clock.utcnow()):
         return False
     scopes = map(bucket_writes.setting_scope, bucket_state.undeleted_generations(copy))
     found = Register.objects.filter(scope__in=list(scopes), name="object_lock")
@@ -134,7 +136,7 @@ def _has_same_account(region: str, source: Source) -> bool:
     if database.fetch_one(_OTHER_ACCOUNTS, (region,)) is None:
         return True
     is_drill = source.account == DRILL_OWNER and source.name.startswith(DRILL_PREFIX)
-    return is_drill and Share.FAILOVER in pairing_keys.agreed(region)
+    return is_drill and Share.FAILOVER in pairing_keys.agreed_shares(region)
 
 
 def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: bool) -> Holder:
@@ -148,5 +150,5 @@ def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: boo
         incarnations=frozenset(str(one.incarnation) for one in generations),
         home_regions=frozenset(one.region for one in undeleted),
         is_opened=needs_opening and openings.is_open(region, account, bucket),
-        is_opened_by_policy=not is_own and s3_rules.known().is_opened_to(bucket, account),
+        is_opened_by_policy=not is_own and s3_rules.current_rules().is_opened_to(bucket, account),
     )

@@ -16,11 +16,11 @@ from replication.regions.gate import destination_buckets
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.region_endpoints import PERMISSION, PermissionAnswer
 from replication.regions.sending import region_routes
-from replication.regions.transforms.core.event_rewriting import Passage
+from replication.regions.transforms.core.event_rewriting import BucketMapping
 from rs3gw.storage.models import Bucket
 
 REASON_CHARS_MAX = 500
-WHAT_TO_DO = (
+REFUSAL_ADVICE = (
     "Choose another destination bucket, or have it opened: by an admin there, or by a bucket "
     "policy that allows s3:ReplicateObject."
 )
@@ -41,13 +41,17 @@ class Permission:
     takes_access_settings: bool = False
 
 
-def ask(region: str, *, bucket: Bucket, destination_bucket: str) -> Permission | None:
+def request_permission(
+    region: str, *, bucket: Bucket, destination_bucket: str
+) -> Permission | None:
     """Return whether a bucket may be copied there; None if the region cannot be asked."""
     paired = ReplicationRegion.objects.filter(name=region, kind=RegionKind.RS3GW)
     row = paired.exclude(sealed_pairing_key="").first()
     if row is None:
         return None
-    passage = Passage(settings.RS3GW_REGION, bucket.name, region, destination_bucket or bucket.name)
+    passage = BucketMapping(
+        settings.RS3GW_REGION, bucket.name, region, destination_bucket or bucket.name
+    )
     incarnation = str(bucket.incarnation)
     question = {
         "name": passage.other_bucket,
@@ -63,16 +67,16 @@ def ask(region: str, *, bucket: Bucket, destination_bucket: str) -> Permission |
         return None
     refusal = reply["refusal"][:REASON_CHARS_MAX]
     if refusal:
-        return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {WHAT_TO_DO}")
+        return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {REFUSAL_ADVICE}")
     return Permission(is_allowed=True, takes_access_settings=reply["is_copy"])
 
 
 @serve(PERMISSION)
-def answer(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
+def handle_permission_request(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
     """Answer what the gate would decide about a bucket of the region that asks."""
     with parsing_request():
         source = Source.from_record(str(UUID(question["incarnation"])), question)
-        decision = destination_buckets.admit(caller.region, source)
+        decision = destination_buckets.admit_source(caller.region, source)
     if isinstance(decision, Refused):
         return {"refusal": decision.reason, "is_copy": False}
     return {"refusal": "", "is_copy": decision.is_copy}

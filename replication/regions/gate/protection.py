@@ -31,23 +31,23 @@ _HISTORY = "the bucket's history"
 _NEEDS_VERSIONING = "Turn on versioning at the source, and write the object again"
 
 
-def why_protected(bucket: Bucket, entry: Entry) -> str:
+def protection_reason(bucket: Bucket, entry: Entry) -> str:
     """Return what protects a version from deletes, for people; "" if nothing does."""
     if entry.is_tombstone or is_away(entry.placing):
         return ""
-    if lock := locks.describe(entry.headers.lock, _now()):
+    if lock := locks.describe_lock(entry.headers.lock, _now_iso()):
         return lock
-    if bucket.history and entry.version_id in _needed(bucket, entry.key):
+    if bucket.history and entry.version_id in _versions_kept_by_history(bucket, entry.key):
         return _HISTORY
     return ""
 
 
 def is_locked(entry: Entry) -> bool:
     """Return whether a retention or a legal hold protects a version now."""
-    return not entry.is_tombstone and bool(locks.describe(entry.headers.lock, _now()))
+    return not entry.is_tombstone and bool(locks.describe_lock(entry.headers.lock, _now_iso()))
 
 
-def check(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
     """Return a change of a key as it is applied here, or why it is not.
 
     Call this in the transaction that applies it: the event before it may have ended a lock.
@@ -70,8 +70,8 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
         return event
     change = entries.entry_from_event(event, bucket)
     siblings = rows.read_siblings(bucket.pk, event.key)
-    for old in rows.read_entries([one.row_id for one in _replaced(siblings, change)]):
-        protection = why_protected(bucket, _after_bypass(old, change))
+    for old in rows.read_entries([one.row_id for one in _replaced_siblings(siblings, change)]):
+        protection = protection_reason(bucket, _without_bypassed_retention(old, change))
         if not protection or (old.is_delete_marker and change.is_delete_marker):
             continue
         written = old.as_written()
@@ -81,38 +81,42 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
             return _refusal(old, change, protection)
         if protection == _HISTORY:
             continue
-        if not is_same_write and not _may_pass_lock_on(old, change):
+        if not is_same_write and not _can_transfer_lock(old, change):
             return Refusal("superseded")
         event = _with_lock_of(old, event)
     return event
 
 
-def _after_bypass(old: Entry, change: Entry) -> Entry:
+def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
     """Return a version without its governance retention, if a delete has bypassed that.
 
     The source deletes such a version only for a caller who may end its retention.
     """
     lock = old.headers.lock
     is_delete = change.is_tombstone and not is_away(change.placing)
-    if not is_delete or not locks.is_retained(lock, _now()) or locks.is_final(lock, _now()):
+    if (
+        not is_delete
+        or not locks.is_retained(lock, _now_iso())
+        or locks.is_compliance_locked(lock, _now_iso())
+    ):
         return old
-    if _is_kept_here(old, RETENTION, _attribute(old, RETENTION)):
+    if _is_local_lock(old, RETENTION, _attribute(old, RETENTION)):
         return old
     return replace(old, headers=replace(old.headers, lock={"hold": lock.get("hold", "")}))
 
 
-def _may_pass_lock_on(old: Entry, new: Entry) -> bool:
+def _can_transfer_lock(old: Entry, new: Entry) -> bool:
     """Return whether a lock is as safe under a new dot. A hold there cannot name its region."""
     hold = _attribute(old, LEGAL_HOLD)
-    is_held_here = locks.is_held(old.headers.lock) and _is_kept_here(old, LEGAL_HOLD, hold)
+    is_held_here = locks.has_legal_hold(old.headers.lock) and _is_local_lock(old, LEGAL_HOLD, hold)
     return not is_held_here and not version_attributes.read(VersionDot(new.actor, new.seq))
 
 
 def _with_lock_of(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
-    headers, now = event.payload.get("headers", {}), _now()
-    lock = locks.strictest(old.headers.lock, headers.get("lock", {}), now)
+    headers, now = event.payload.get("headers", {}), _now_iso()
+    lock = locks.strictest_lock(old.headers.lock, headers.get("lock", {}), now)
     retention = _attribute(old, RETENTION)
-    if locks.is_retained(old.headers.lock, now) and _is_kept_here(old, RETENTION, retention):
+    if locks.is_retained(old.headers.lock, now) and _is_local_lock(old, RETENTION, retention):
         lock[locks.KEPT_BY] = settings.RS3GW_REGION
     return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})
 
@@ -124,7 +128,7 @@ def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:
     return database.fetch_one(_HAS_LOCK, values) is not None
 
 
-def _replaced(siblings: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
+def _replaced_siblings(siblings: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
     """Return the values that a change would remove or hide."""
     change = versions.sibling_of(entry)
     same = [one for one in siblings if one.version_id == change.version_id]
@@ -148,7 +152,7 @@ def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
         # Keeping what the source deletes is the purpose of history, so the sender need not act.
         return Refusal("superseded", Cause.LOCKED, KEPT_BY_HISTORY)
     # The end of any other lock may still be on its way, from another node of the sender.
-    code = "parked" if locks.is_final(old.headers.lock, _now()) else "retry"
+    code = "parked" if locks.is_compliance_locked(old.headers.lock, _now_iso()) else "retry"
     return Refusal(code, Cause.LOCKED, message)
 
 
@@ -175,21 +179,21 @@ def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> Replicatio
 
 def _checked_lock(entry: Entry, change: Attribute) -> Attribute | None:
     """Return a changed attribute as it is stored; None if it would weaken a lock of this region."""
-    lock, now, own = entry.headers.lock, _now(), settings.RS3GW_REGION
+    lock, now, own = entry.headers.lock, _now_iso(), settings.RS3GW_REGION
     if change.name not in (RETENTION, LEGAL_HOLD) or not locks.is_in_force(change.name, lock, now):
         return change
     current = _attribute(entry, change.name)
     if current is not None and not supersedes(change, current):
         return change
-    is_final = change.name == RETENTION and locks.is_final(lock, now)
-    if not is_final and not _is_kept_here(entry, change.name, current):
+    is_final = change.name == RETENTION and locks.is_compliance_locked(lock, now)
+    if not is_final and not _is_local_lock(entry, change.name, current):
         return change
     if locks.weakens(change.name, lock, change.value):
         return None
     return replace(change, value={**change.value, locks.KEPT_BY: own})
 
 
-def _is_kept_here(entry: Entry, name: str, current: Attribute | None) -> bool:
+def _is_local_lock(entry: Entry, name: str, current: Attribute | None) -> bool:
     """Return whether this region set a lock; `current` is None if it came with the version."""
     own = settings.RS3GW_REGION
     value = entry.headers.lock if current is None else current.value
@@ -218,11 +222,11 @@ def _is_stored(version: VersionDot) -> bool:
     return database.fetch_one(_BY_DOT, (version.actor, version.seq)) is not None
 
 
-def _needed(bucket: Bucket, key: str) -> set[str]:
+def _versions_kept_by_history(bucket: Bucket, key: str) -> set[str]:
     oldest_hlc = past_versions.last_hlc(past_versions.oldest_kept(bucket))
     return needed_versions(rows.read_siblings(bucket.pk, key), oldest_hlc)
 
 
-def _now() -> str:
+def _now_iso() -> str:
     """Return the time in the form in which locks are stored."""
     return clock.utcnow().isoformat(timespec="milliseconds").replace("+00:00", "Z")

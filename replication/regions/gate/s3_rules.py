@@ -28,4 +28,4 @@ class S3Rules(Protocol):
         """Return `mode` and `until` for a version that has no retention; empty for none."""
 
 
-known: Slot[[], S3Rules] = Slot()
+current_rules: Slot[[], S3Rules] = Slot()

@@ -12,7 +12,7 @@ PATTERNS_MAX = 1000
 _PATTERN = re.compile(r"[a-z0-9.*-]{1,63}")
 
 
-def checked_patterns(patterns: Iterable[str]) -> list[str]:
+def validate_patterns(patterns: Iterable[str]) -> list[str]:
     """Return bucket patterns in order, each once; raise `ValueError` if one is invalid."""
     unique = sorted(set(patterns))
     if len(unique) > PATTERNS_MAX:
@@ -34,7 +34,7 @@ class Usage:
         claimants: They named it through S3 before.
         writers: Their rules copy to it under the objects' own keys, not below a prefix.
         users: Their rules or imports name it in any way.
-        reserving: Their grants list it; see `reserves`.
+        reserving: Their grants list it; see `reserves_bucket`.
     """
 
     claimants: Set[str] = frozenset()
@@ -69,7 +69,7 @@ def verdict_for(account: str, bucket: str, patterns: Iterable[str], usage: Usage
     return Verdict.TAKEN if usage.reserving else Verdict.IF_NEW
 
 
-def reserves(patterns: Iterable[str], bucket: str) -> bool:
+def reserves_bucket(patterns: Iterable[str], bucket: str) -> bool:
     """Return whether a grant keeps other accounts from claiming a bucket; `*` alone does not."""
     return any(fnmatchcase(bucket, pattern) for pattern in patterns if pattern.strip("*"))
 

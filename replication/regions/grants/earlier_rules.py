@@ -1,6 +1,6 @@
 """Grants accounts the destinations of the rules that they had before grants were needed.
 
-`rs3gw check --upgrade` calls `find` on the tables of an earlier release, so that reads only
+`rs3gw check --upgrade` calls `find_legacy_rules` on an earlier release's tables, so it reads only
 columns which those have.
 """
 
@@ -26,7 +26,7 @@ from rs3gw.common import clock
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class EarlierRule:
+class LegacyRule:
     """A rule that a release without grants has saved last.
 
     Attributes:
@@ -45,7 +45,7 @@ class EarlierRule:
     refusal: str
 
     @property
-    def earns_grant(self) -> bool:
+    def qualifies_for_grant(self) -> bool:
         """Whether its owner gets a grant; never one that an admin has changed or revoked."""
         if self.refusal or self.status is BucketStatus.OTHER_OWNER or self.owner in ("", ROOT):
             return False
@@ -56,7 +56,7 @@ class EarlierRule:
         return is_undecided and grant_rows.account_of(self.owner) == self.owner
 
 
-def find(**where: str) -> Iterator[EarlierRule]:
+def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
     """Yield the rules of earlier releases, or those `where` columns have certain values."""
     columns = ("name", "home", "bucket", "destination_bucket", "transforms")
     rows = BucketReplicationConfig.objects.filter(**where)
@@ -71,7 +71,7 @@ def find(**where: str) -> Iterator[EarlierRule]:
         is_endpoint = row["region__kind"] == RegionKind.S3 or bool(value.get("region_home"))
         # An admin may have given each account a prefix in one bucket.
         has_prefix = any(step.get("kind") == "prefix" for step in row["transforms"])
-        yield EarlierRule(
+        yield LegacyRule(
             name=row["name"],
             bucket=bucket,
             region=region,
@@ -79,14 +79,14 @@ def find(**where: str) -> Iterator[EarlierRule]:
             listed_buckets=(target,) if is_endpoint and not has_prefix else (),
             owner=owner,
             status=bucket_owners.status_of(bucket, owner),
-            refusal=destinations.refusal(region, target),
+            refusal=destinations.refusal_reason(region, target),
         )
 
 
 def grant_destinations(**where: str) -> None:
-    """Make the grants for the rules that `find` yields, on this node; `grant_rows.send` follows."""
-    for rule in find(**where):
-        if not rule.earns_grant:
+    """Create the grants of legacy rules on this node; `grant_rows.publish_unsent` follows."""
+    for rule in find_legacy_rules(**where):
+        if not rule.qualifies_for_grant:
             continue
         grant, _ = ReplicationGrant.objects.get_or_create(
             region=rule.region,

@@ -22,32 +22,32 @@ from replication.models import (
     Unsent,
 )
 from replication.regions import grant_rows
-from replication.regions.destinations import names_of_endpoint
+from replication.regions.destinations import endpoint_aliases
 from replication.regions.grants.core import (
     ROOT,
     Usage,
     Verdict,
     is_made_through_s3,
-    reserves,
+    reserves_bucket,
     verdict_for,
 )
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
 
-ASK_SECONDS = 5.0
+REQUEST_TIMEOUT_SECONDS = 5.0
 
 
 class BucketNotGranted(Rs3gwError):
     code = "AccessDenied"
 
 
-class EndpointSilent(Rs3gwError):
+class EndpointUnavailable(Rs3gwError):
     code = "ServiceUnavailable"
     retryable = True
 
 
-def check(account: str, region: ReplicationRegion, bucket: str) -> bool:
+def check_bucket_access(account: str, region: ReplicationRegion, bucket: str) -> bool:
     """Refuse a bucket that an account may not name; return whether the account must claim it.
 
     Raises:
@@ -55,20 +55,20 @@ def check(account: str, region: ReplicationRegion, bucket: str) -> bool:
         EndpointSilent: The endpoint does not say whether the bucket exists.
     """
     verdict = _verdict(account, region, bucket)
-    if verdict is Verdict.TAKEN or (verdict is Verdict.IF_NEW and _exists(region, bucket)):
-        raise _in_use(account, region, bucket)
+    if verdict is Verdict.TAKEN or (verdict is Verdict.IF_NEW and _bucket_exists(region, bucket)):
+        raise _in_use_error(account, region, bucket)
     return verdict is not Verdict.GRANTED
 
 
-def _in_use(account: str, region: ReplicationRegion, bucket: str) -> BucketNotGranted:
+def _in_use_error(account: str, region: ReplicationRegion, bucket: str) -> BucketNotGranted:
     return BucketNotGranted(
         f"The bucket {bucket} at {region} is in use, and not granted to the account {account}. "
         "Name a bucket that does not exist yet, or ask an administrator to add it to the grant."
     )
 
 
-def claim_checked(account: str, rules: Sequence[Rule], *, author: str) -> None:
-    """Claim the buckets that `check` has found free.
+def claim_if_still_free(account: str, rules: Sequence[Rule], *, author: str) -> None:
+    """Claim the buckets that `check_bucket_access` has found free.
 
     Raises:
         BucketNotGranted: Another account has claimed one of them on this node since.
@@ -79,13 +79,13 @@ def claim_checked(account: str, rules: Sequence[Rule], *, author: str) -> None:
         for rule in rules:
             region = ReplicationRegion.objects.get(name=rule.region)
             if _verdict(account, region, rule.target_bucket) is Verdict.TAKEN:
-                raise _in_use(account, region, rule.target_bucket)
-        claim(account, rules, author=author)
+                raise _in_use_error(account, region, rule.target_bucket)
+        claim_buckets(account, rules, author=author)
 
 
 def first_claim(region: str, bucket: str) -> ClaimedBucket | None:
     """Return the claim that counts; two nodes may have accepted one each at the same moment."""
-    claims = grant_rows.claims().filter(region__in=names_of_endpoint(region), bucket=bucket)
+    claims = grant_rows.claims().filter(region__in=endpoint_aliases(region), bucket=bucket)
     return min(claims, key=lambda one: (claimed_hlc(one) or math.inf, one.account), default=None)
 
 
@@ -94,7 +94,7 @@ def claimed_hlc(claimed: ClaimedBucket) -> int:
     return 0 if claimed.unsent else registers.hlc_of(grant_rows.CLAIM_SCOPE, str(claimed))
 
 
-def is_taken(claimed: ClaimedBucket) -> bool:
+def is_losing_claim(claimed: ClaimedBucket) -> bool:
     """Return whether a claim came too late, and the account's grant does not list its bucket."""
     first = first_claim(claimed.region, claimed.bucket)
     region = ReplicationRegion.objects.filter(name=claimed.region).first()
@@ -103,7 +103,7 @@ def is_taken(claimed: ClaimedBucket) -> bool:
     return _verdict(claimed.account, region, claimed.bucket) is Verdict.TAKEN
 
 
-def claim(account: str, rules: Iterable[Rule], *, author: str) -> None:
+def claim_buckets(account: str, rules: Iterable[Rule], *, author: str) -> None:
     """Let an account keep the destination buckets of these rules, also after the rules are gone."""
     for rule in rules:
         ClaimedBucket.objects.update_or_create(
@@ -112,10 +112,10 @@ def claim(account: str, rules: Iterable[Rule], *, author: str) -> None:
             bucket=rule.target_bucket,
             defaults={"unsent": Unsent.SAVE},
         )
-    grant_rows.send(author=author)
+    grant_rows.publish_unsent(author=author)
 
 
-def unclaimed(account: str, rules: Iterable[Rule]) -> list[Rule]:
+def rules_without_claim(account: str, rules: Iterable[Rule]) -> list[Rule]:
     """Return those of an account's rules whose destination it may name only while they exist."""
     granted = grant_rows.grants().filter(account=account).values("region")
     rows = ReplicationRegion.objects.filter(kind=RegionKind.S3, name__in=granted)
@@ -148,7 +148,7 @@ def _is_body_store(region: ReplicationRegion, bucket: str) -> bool:
 
 
 def _usage(region: ReplicationRegion, bucket: str) -> Usage:
-    names = names_of_endpoint(region.name)
+    names = endpoint_aliases(region.name)
     rows = BucketReplicationConfig.objects.filter(region__name__in=names).select_related("region")
     rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
@@ -158,27 +158,29 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
         rules = [r for r in rules if r.is_enabled or not is_made_through_s3(r.name)]
     grants = grant_rows.grants().filter(region__in=names)
     return Usage(
-        reserving={grant.account for grant in grants if reserves(grant.buckets, bucket)},
+        reserving={grant.account for grant in grants if reserves_bucket(grant.buckets, bucket)},
         claimants={claimed.account} if claimed else set(),
         writers={rule.owner for rule in rules if not rule.renames},
         users={*(rule.owner for rule in rules), *map(job_owners.owner_of, imports)},
     )
 
 
-def _exists(region: ReplicationRegion, bucket: str) -> bool:
+def _bucket_exists(region: ReplicationRegion, bucket: str) -> bool:
     # Imported here because the S3 client library is large.
     from replication.regions.s3_endpoints import endpoint_client, endpoint_connection, errors
     from rs3gw.common.s3_client.error_responses import is_absent
 
     try:
-        accesses = endpoint_connection.accesses_of(region, timeout_seconds=ASK_SECONDS)
-        access, client = endpoint_client.first_that_answers(accesses, bucket)
-        with errors.translated(access.endpoint), errors.ignoring(is_absent):
+        accesses = endpoint_connection.endpoint_configs(
+            region, timeout_seconds=REQUEST_TIMEOUT_SECONDS
+        )
+        access, client = endpoint_client.first_reachable(accesses, bucket)
+        with errors.translate_errors(access.endpoint), errors.ignoring(is_absent):
             client.head_bucket(Bucket=bucket)
             return True
     except (PeerError, EventRefused):
         # The reason would name the endpoint's address, which is not for accounts.
-        raise EndpointSilent(
+        raise EndpointUnavailable(
             f"{region} does not say whether the bucket {bucket} exists. Try again later, or ask "
             "an administrator to add the bucket to the account's grant."
         ) from None

@@ -19,19 +19,19 @@ AUTHOR = "another account claimed the destination first"
 RULE_WAIT_MS = 600_000
 
 
-def settle() -> None:
+def withdraw_late_claims() -> None:
     """Turn off the rules of each account whose claim came too late, and end that claim."""
     claims = grant_rows.claims()
     rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
     for claimed in claims.filter(Exists(rivals), unsent=Unsent.NOTHING):
-        if endpoint_buckets.is_taken(claimed) and not cluster.closed_because():
-            _withdraw(claimed)
+        if endpoint_buckets.is_losing_claim(claimed) and not cluster.closed_because():
+            _withdraw_claim(claimed)
 
 
-def _withdraw(late: ClaimedBucket) -> None:
+def _withdraw_claim(late: ClaimedBucket) -> None:
     made = services.enabled_rules(account=late.account, region=late.region)
     rules = [row for row in made if row.to_rule().target_bucket == late.bucket]
-    services.turn_off(rules, author=AUTHOR)
+    services.disable_rules(rules, author=AUTHOR)
     for row in rules:
         logger.warning(
             "the rule %s is turned off: another account claimed %s at %s first",

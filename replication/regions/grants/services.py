@@ -12,7 +12,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import destinations, grant_rows
-from replication.regions.grants.core import ROOT, checked_patterns, is_made_through_s3
+from replication.regions.grants.core import ROOT, is_made_through_s3, validate_patterns
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -53,7 +53,7 @@ def usable_regions(account: str) -> list[str]:
     return sorted(regions.values_list("name", flat=True))
 
 
-def check(*, account: str, buckets: Iterable[str]) -> list[str]:
+def validate_grant(*, account: str, buckets: Iterable[str]) -> list[str]:
     """Return the patterns of a grant as they are stored, without reading the database.
 
     Raises:
@@ -62,7 +62,7 @@ def check(*, account: str, buckets: Iterable[str]) -> list[str]:
     if account == ROOT:
         raise ControlError("The account root may use every region. It needs no grant.")
     try:
-        return checked_patterns(buckets)
+        return validate_patterns(buckets)
     except ValueError as error:
         raise ControlError(str(error)) from None
 
@@ -80,7 +80,7 @@ def grant(
         ControlError: The account or region does not exist, a pattern is invalid, or a member runs
             an earlier release.
     """
-    patterns = check(account=account, buckets=buckets or ())
+    patterns = validate_grant(account=account, buckets=buckets or ())
     owner = grant_rows.account_of(account) if account.isprintable() else None
     if owner is None:
         raise ControlError(f"There is no account {account[:64]!a}. Create it first.")
@@ -109,7 +109,7 @@ def grant(
         granted_by=author,
         granted_at=clock.utcnow(),
     )
-    value = grant_rows.value_of(wanted)
+    value = grant_rows.register_value_of(wanted)
     put_register(scope=grant_rows.GRANT_SCOPE, name=str(wanted), value=value, author=author)
     return get(account=account, region=region)
 
@@ -129,11 +129,11 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
     _require_upgraded()
     delete_register(scope=grant_rows.GRANT_SCOPE, name=str(revoked), author=author)
     rows = [] if keeps_rules else dependent_rules(revoked)
-    turn_off(rows, author=author)
+    disable_rules(rows, author=author)
     return [row.name for row in rows]
 
 
-def turn_off(rows: Iterable[BucketReplicationConfig], *, author: str) -> None:
+def disable_rules(rows: Iterable[BucketReplicationConfig], *, author: str) -> None:
     for row in rows:
         options = row.to_rule().options() | {"is_enabled": False}
         rule_writes.save_rule(

@@ -58,7 +58,7 @@ class ImportSerializer(CopyJobSerializer):
         fields = [*CopyJobSerializer.Meta.fields, "phase", "options", "advice"]
 
     def get_advice(self, job: CopyJob) -> str:
-        return import_jobs.advice_of(job)
+        return import_jobs.operator_advice(job)
 
 
 class ImportViewSet(mixins.CreateModelMixin, JobViewSet):

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from replication.log.errors import EventRefused, WriteIndeterminate
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.importing.core import version_comparison
-from replication.regions.importing.core.import_plan import VERSION_ID, Found, Listed
+from replication.regions.importing.core.import_plan import VERSION_ID, ListedVersion, SourceObject
 from replication.regions.importing.core.version_comparison import (
-    by_id,
+    entries_by_version_id,
     is_imported,
     is_missing,
-    rank,
+    version_sort_key,
 )
 from replication.regions.importing.fetched_objects import Transfer, import_version
 from replication.repair import read_repair
@@ -37,7 +37,7 @@ def entries_of(bucket: Bucket, key: str, version_id: str | None = None) -> list[
     return [e for at in range(0, len(ids), step) for e in rows.read_entries(ids[at : at + step])]
 
 
-def marker_of(bucket: Bucket, listed: Listed) -> Entry:
+def delete_marker_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
     """Return the entry for a delete marker of the source."""
     return Entry(
         bucket_id=bucket.pk,
@@ -57,9 +57,9 @@ class KeyHistory:
     bucket: Bucket
     key: str
     transfer: Transfer
-    fetched: tuple[Listed, ...] = ()
+    fetched: tuple[ListedVersion, ...] = ()
 
-    def sync(self, versions: Sequence[Listed], *, with_attributes: bool = False) -> None:
+    def sync(self, versions: Sequence[ListedVersion], *, with_attributes: bool = False) -> None:
         """Fetch the missing versions, and delete those that the source has deleted.
 
         Args:
@@ -71,7 +71,7 @@ class KeyHistory:
             PeerError, Halted, Rs3gwError: As in `import_version`.
         """
         entries = entries_of(self.bucket, self.key)
-        local, refused = by_id(entries), {}
+        local, refused = entries_by_version_id(entries), {}
         for listed in versions:
             try:
                 if is_missing(listed, local):
@@ -80,10 +80,10 @@ class KeyHistory:
                     self._update_attributes(local[listed.version_id])
             except EventRefused as error:
                 refused[listed] = error
-        if refused or version_comparison.gone(versions, entries):
+        if refused or version_comparison.deleted_at_source(versions, entries):
             # The listing may be older than what a request has fetched, or than a delete there.
             versions = self.source.versions_of(self.key)
-            gone = version_comparison.gone(versions, entries)
+            gone = version_comparison.deleted_at_source(versions, entries)
             # Delete nothing of a key that the source only hides from its listings.
             if not any(
                 self.source.head(self.key, e.version_id) for e in gone if not e.is_delete_marker
@@ -95,7 +95,7 @@ class KeyHistory:
         for listed in refused.keys() & versions:
             raise refused[listed]
 
-    def _fetch(self, listed: Listed) -> None:
+    def _fetch(self, listed: ListedVersion) -> None:
         if not VERSION_ID.fullmatch(listed.version_id):
             raise EventRefused(f"{self.key}: its version id cannot be used here")
         if listed.version_id != NULL_VERSION and not self.bucket.versioning:
@@ -103,14 +103,16 @@ class KeyHistory:
             bucket_writes.put_bucket_setting(bucket=self.bucket, name="versioning", value="Enabled")
             self.bucket = selectors.get_bucket(self.bucket.name)
         if listed.is_delete:
-            self._write(partial(self._insert, listed, marker_of(self.bucket, listed)))
+            self._write(partial(self._insert, listed, delete_marker_entry(self.bucket, listed)))
         else:
             import_version(
                 self.source, self.bucket, listed, self.transfer, partial(self._save, listed)
             )
         self.fetched += (listed,)
 
-    def _save(self, listed: Listed, fetched: Found, entry: Entry, inline: bytes | None) -> None:
+    def _save(
+        self, listed: ListedVersion, fetched: SourceObject, entry: Entry, inline: bytes | None
+    ) -> None:
         # The listing has the more exact date, unless the object was overwritten since.
         if fetched.listed != listed:
             listed = fetched.listed
@@ -126,21 +128,34 @@ class KeyHistory:
         with suppress(WriteIndeterminate):
             object_writes.write_entries(self.bucket, self.key, make, inline)
 
-    def _insert(self, listed: Listed, entry: Entry, bucket: Bucket) -> list[Entry]:
+    def _insert(self, listed: ListedVersion, entry: Entry, bucket: Bucket) -> list[Entry]:
         """Return a new version, followed by the current one if that must stay above it."""
-        if not is_missing(listed, by_id(entries_of(bucket, self.key, listed.version_id))):
+        if not is_missing(
+            listed, entries_by_version_id(entries_of(bucket, self.key, listed.version_id))
+        ):
             return []
         current = selectors.find_version(bucket, self.key)
-        if current and current.version_id != entry.version_id and rank(current) > rank(entry):
-            return [_with_date(entry), _with_date(current)]
-        return [_with_date(entry)]
+        if (
+            current
+            and current.version_id != entry.version_id
+            and version_sort_key(current) > version_sort_key(entry)
+        ):
+            return [_with_preserved_date(entry), _with_preserved_date(current)]
+        return [_with_preserved_date(entry)]
 
     def _misplaced(self, bucket: Bucket) -> list[Entry]:
-        return list(map(_with_date, version_comparison.misplaced(entries_of(bucket, self.key))))
+        return list(
+            map(
+                _with_preserved_date,
+                version_comparison.out_of_order_versions(entries_of(bucket, self.key)),
+            )
+        )
 
     def _tombstone(self, entry: Entry, bucket: Bucket) -> list[Entry]:
         """Return the delete of a version, unless it is protected or was replaced meanwhile."""
-        stored = by_id(entries_of(bucket, self.key, entry.version_id)).get(entry.version_id)
+        stored = entries_by_version_id(entries_of(bucket, self.key, entry.version_id)).get(
+            entry.version_id
+        )
         if bucket.history or stored is None or stored.headers.imported != entry.headers.imported:
             return []
         lock = stored.headers.lock
@@ -150,7 +165,7 @@ class KeyHistory:
         bare = replace(
             stored, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False
         )
-        return [_with_date(replace(bare, is_tombstone=True))]
+        return [_with_preserved_date(replace(bare, is_tombstone=True))]
 
     def _update_attributes(self, entry: Entry) -> None:
         """Take over tags and locks that changed at the source, unless they changed here too."""
@@ -178,17 +193,19 @@ class KeyHistory:
                     key=self.key,
                     version_id=entry.version_id,
                     name=name,
-                    value=partial(_if_same, entry, value),
+                    value=partial(_value_if_unchanged, entry, value),
                 )
 
 
-def _if_same(expected: Entry, value: Mapping[str, str], actual: Entry) -> Mapping[str, str]:
+def _value_if_unchanged(
+    expected: Entry, value: Mapping[str, str], actual: Entry
+) -> Mapping[str, str]:
     if (actual.actor, actual.seq) != (expected.actor, expected.seq):
         raise NoSuchKey
     return value
 
 
-def _with_date(entry: Entry) -> Entry:
+def _with_preserved_date(entry: Entry) -> Entry:
     """Return an entry that keeps its date when it is written."""
     if entry.headers.tier:
         # The body's location in the storage class belongs to the write that would be replaced.

@@ -12,12 +12,12 @@ from replication.jobs.pace import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, object_writes
 from replication.regions.importing.core.import_plan import (
-    Found,
-    Held,
-    Listed,
+    ListedVersion,
+    LocalKeyState,
+    SourceObject,
+    fetch_part_bytes,
     is_md5,
-    parts_in,
-    piece_bytes,
+    part_count_of,
 )
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
 
 
-class Overtaken(Rs3gwError):
+class KeyChangedLocally(Rs3gwError):
     """A client wrote or deleted the key here while it was fetched; the client's change stays."""
 
     code = "PreconditionFailed"
@@ -49,10 +49,10 @@ def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeader
 
 
 # Stores the entry of a fetched object, with its small body, in place of a client's write.
-Save = Callable[[Found, Entry, bytes | None], None]
+Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 
-def _headers_of(bucket: Bucket, source_object: Found, save: Save | None) -> ObjectHeaders:
+def _headers_of(bucket: Bucket, source_object: SourceObject, save: Save | None) -> ObjectHeaders:
     """Return the headers to store; an exact import encrypts what its source encrypted."""
     encryption = {"alg": "AES256"} if save and source_object.is_encrypted else {}
     return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
@@ -76,11 +76,11 @@ class Transfer(RateLimiter):
         return self.paced(chunks, self.halted.is_set)
 
 
-def local_state(entry: Entry | None) -> Held | None:
+def local_state(entry: Entry | None) -> LocalKeyState | None:
     """Return the local state of a key for an import; None if it has no version."""
     if entry is None:
         return None
-    return Held(
+    return LocalKeyState(
         tag=entry.etag,
         is_deleted=entry.is_tombstone or entry.is_delete_marker,
         mark={name: text for name, text in entry.headers.imported.items() if name != MODIFIED_MS},
@@ -88,7 +88,11 @@ def local_state(entry: Entry | None) -> Held | None:
 
 
 def import_version(
-    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None = None
+    source: "Source",
+    bucket: Bucket,
+    listed: ListedVersion,
+    transfer: Transfer,
+    save: Save | None = None,
 ) -> int:
     """Fetch a version and store it, unless its key was written here; return its size.
 
@@ -100,20 +104,20 @@ def import_version(
         Rs3gwError: The object cannot be stored.
     """
     if listed.is_delete:
-        condition = _unless_changed_here(bucket, listed.key)
+        condition = _unchanged_condition(bucket, listed.key)
         object_writes.delete_object(
             bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
         )
         return 0
     first_bytes = source.first_part_bytes(listed)
     size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
-    if part_bytes := piece_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max):
+    if part_bytes := fetch_part_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max):
         return _import_in_parts(source, bucket, listed, part_bytes, transfer, save=save)
     return _import_whole(source, bucket, listed, transfer, save)
 
 
 def _import_whole(
-    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None
+    source: "Source", bucket: Bucket, listed: ListedVersion, transfer: Transfer, save: Save | None
 ) -> int:
     """Fetch an object in one request.
 
@@ -139,7 +143,7 @@ def _import_whole(
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
             save(source_object, entry, body.inline)
         else:
-            condition = _unless_changed_here(bucket, key)
+            condition = _unchanged_condition(bucket, key)
             object_writes.put_object(
                 bucket=bucket, key=key, body=body, headers=headers, condition=condition
             )
@@ -155,14 +159,14 @@ def _md5_of(chunks: Iterable[bytes]) -> str:
     return digest.hexdigest()
 
 
-def _unless_changed_here(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
+def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
     """Return a condition that refuses to replace what was written or deleted here."""
 
     def check(_: Entry | None) -> None:
         local = local_state(selectors.newest_entries(bucket, [key]).get(key))
         exists = local is not None or bool(rows.read_siblings(bucket.pk, key))
         if exists and (local is None or not local.mark):
-            raise Overtaken
+            raise KeyChangedLocally
 
     return check
 
@@ -170,7 +174,7 @@ def _unless_changed_here(bucket: Bucket, key: str) -> Callable[[Entry | None], N
 def _import_in_parts(
     source: "Source",
     bucket: Bucket,
-    listed: Listed,
+    listed: ListedVersion,
     part_bytes: int,
     transfer: Transfer,
     *,
@@ -180,7 +184,7 @@ def _import_in_parts(
     source_object = source.head(listed.key, listed.version_id)
     if source_object is None or source_object.listed != listed:
         raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
-    upload = _open_upload(bucket, listed) or uploads.create_upload(
+    upload = _find_open_upload(bucket, listed) or uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(
             key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
@@ -209,24 +213,24 @@ def _import_in_parts(
     completion = multipart_uploads.Completion(
         parts=etags,
         checksums=lambda _: ({}, ""),
-        condition=_unless_changed_here(bucket, listed.key),
+        condition=_unchanged_condition(bucket, listed.key),
     )
     try:
         multipart_uploads.complete_upload(upload=upload, completion=completion)
-    except Overtaken:
+    except KeyChangedLocally:
         multipart_uploads.abort_upload(upload=upload)
         raise
     return listed.size_bytes
 
 
 def _parts_are_intact(
-    source: "Source", listed: Listed, parts: Sequence[UploadPart], transfer: Transfer
+    source: "Source", listed: ListedVersion, parts: Sequence[UploadPart], transfer: Transfer
 ) -> bool:
     """Return whether the parts match the source's ETag.
 
     Some servers compute ETags differently: then a second read must agree.
     """
-    has_same_parts = parts_in(listed.tag) == len(parts)
+    has_same_parts = part_count_of(listed.tag) == len(parts)
     if not has_same_parts or multipart_etag([part.etag for part in parts]) == listed.tag:
         return True
     start = 0
@@ -237,7 +241,7 @@ def _parts_are_intact(
     return True
 
 
-def _open_upload(bucket: Bucket, listed: Listed) -> MultipartUpload | None:
+def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:
     """Return the open upload of this version, if there is one."""
     candidates = MultipartUpload.objects.filter(bucket=bucket, key=listed.key)
     return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)

@@ -31,18 +31,22 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.importing.core.import_plan import (
-    Listed,
+    ListedVersion,
     Options,
     Phase,
     Step,
+    key_problem,
     missing_versions,
     next_step,
-    problem_of,
 )
-from replication.regions.importing.core.version_comparison import gone, in_order, is_imported
+from replication.regions.importing.core.version_comparison import (
+    deleted_at_source,
+    is_imported,
+    ordered_live_versions,
+)
 from replication.regions.importing.exact_versions import KeyHistory, entries_of
 from replication.regions.importing.fetched_objects import (
-    Overtaken,
+    KeyChangedLocally,
     Transfer,
     import_version,
     local_state,
@@ -59,12 +63,12 @@ if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
 
 # The position is saved after so many keys.
-KEYS_AT_ONCE = 50
+KEYS_PER_CHECKPOINT = 50
 POLL_SECONDS = 1.0
 OBJECTS_MAX = 2_000_000_000
 NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
-GONE_THERE = "deleted at the source"
+DELETED_AT_SOURCE = "deleted at the source"
 NOT_SEARCHED = "may hide keys that were not copied"
 
 
@@ -122,7 +126,7 @@ def finish(job: CopyJob, *, author: str) -> None:
     controls.change_options(job, author, is_finishing=True)
 
 
-def advice_of(job: CopyJob) -> str:
+def operator_advice(job: CopyJob) -> str:
     """Return what an operator can do about an import now, "" to wait."""
     if job.is_open and (loss := job_owners.lost_bucket_message(job)):
         return f"{loss} Cancel the import."
@@ -137,12 +141,12 @@ def advice_of(job: CopyJob) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Key:
+class _KeyPlan:
     """One key of the source, and the versions to be fetched, the oldest first."""
 
-    newest: Listed
+    newest: ListedVersion
     step: Step
-    wanted: Sequence[Listed]
+    wanted: Sequence[ListedVersion]
 
 
 def is_due(job: CopyJob) -> bool:
@@ -172,7 +176,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
     from replication.regions.importing.source_bucket import connect
 
     options = Options.from_json(job.options)
-    walk = _ExactWalk if options.is_exact else _Walk
+    walk = _ExactImportRun if options.is_exact else _ImportRun
     try:
         walk(turn, connect(region, options.source), bucket).run()
         link_breakers.record_outcome(link, Outcome.OK)
@@ -182,7 +186,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
         raise
 
 
-class _Walk:
+class _ImportRun:
     """One turn of an import."""
 
     def __init__(self, turn: Turn[CopyJob], source: "Source", bucket: Bucket) -> None:
@@ -205,7 +209,7 @@ class _Walk:
             if is_last and not self._next_phase():
                 return
 
-    def _page(self) -> tuple[list[list[Listed]], bool]:
+    def _page(self) -> tuple[list[list[ListedVersion]], bool]:
         """Return the versions of each of the next keys, and whether those are the last keys."""
         if self._options.has_versions:
             return self._source.list_versions(self._job.cursor_key)
@@ -238,7 +242,7 @@ class _Walk:
         self._job.phase = Phase.READY.value
         return False
 
-    def _count(self, keys: Sequence[Sequence[Listed]]) -> None:
+    def _count(self, keys: Sequence[Sequence[ListedVersion]]) -> None:
         for versions in keys:
             self._job.total_objects += 1
             self._job.total_bytes += sum(one.size_bytes for one in versions)
@@ -248,12 +252,12 @@ class _Walk:
             text = f"{self._job.region} lists more than {OBJECTS_MAX:,} objects."
             raise DestinationRefused(text, Outcome.FAILED)
 
-    def _copy(self, keys: Sequence[Sequence[Listed]], *, is_last: bool) -> bool:
+    def _copy(self, keys: Sequence[Sequence[ListedVersion]], *, is_last: bool) -> bool:
         """Bring some keys up to date; return False when the turn ended before the last of them."""
-        for start in range(0, len(keys), KEYS_AT_ONCE):
+        for start in range(0, len(keys), KEYS_PER_CHECKPOINT):
             if start and not self._turn.should_continue():
                 return False
-            chunk = keys[start : start + KEYS_AT_ONCE]
+            chunk = keys[start : start + KEYS_PER_CHECKPOINT]
             before = self._job.cursor_key
             bucket_consistency.preflight(self._bucket)
             if not self._import_all(self._plan(chunk)):
@@ -261,7 +265,7 @@ class _Walk:
             if self._job.phase == Phase.LAST:
                 if not self._import_hidden(chunk):
                     return False
-                is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
+                is_end = is_last and start + KEYS_PER_CHECKPOINT >= len(keys)
                 self._check_deleted(before, "" if is_end else chunk[-1][-1].key, chunk)
                 if self._turn.is_halted():
                     return False
@@ -273,9 +277,9 @@ class _Walk:
             self._check_deleted(self._job.cursor_key, "", [])
         return not self._turn.is_halted()
 
-    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+    def _plan(self, keys: Sequence[Sequence[ListedVersion]]) -> list[_KeyPlan]:
         """Decide what to do with each key."""
-        names = [versions[-1].key for versions in keys if not problem_of(versions[-1].key)]
+        names = [versions[-1].key for versions in keys if not key_problem(versions[-1].key)]
         local = {
             key: local_state(entry)
             for key, entry in selectors.newest_entries(self._bucket, names).items()
@@ -285,21 +289,21 @@ class _Walk:
             newest = versions[-1]
             if SIDECAR_KEY.fullmatch(newest.key):
                 # rs3gw wrote this object itself, as the sidecar of a copy.
-                planned.append(_Key(newest, Step.SAME, ()))
+                planned.append(_KeyPlan(newest, Step.SAME, ()))
                 continue
             if self._options.has_versions:
                 marks = self._marks_of(newest.key) if newest.key in local else []
                 step, wanted = missing_versions(versions, local.get(newest.key), marks)
             else:
                 step, wanted = next_step(newest, local.get(newest.key)), versions
-            planned.append(_Key(newest, step, wanted if step is Step.FETCH else ()))
+            planned.append(_KeyPlan(newest, step, wanted if step is Step.FETCH else ()))
         return planned
 
     def _marks_of(self, key: str) -> list[dict[str, str]]:
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key=key)
         return [headers.get("imported", {}) for headers in rows.values_list("headers", flat=True)]
 
-    def _import_all(self, keys: Sequence[_Key]) -> bool:
+    def _import_all(self, keys: Sequence[_KeyPlan]) -> bool:
         """Fetch the missing versions of these keys; return False if the job was halted."""
         for key in keys:
             if key.step in (Step.WRITTEN_HERE, Step.DELETED_HERE):
@@ -318,7 +322,7 @@ class _Walk:
                 self._job.repaired += 1
         return True
 
-    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+    def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         """Fetch the keys that the source hides behind these; return False if the job was halted."""
         return True
 
@@ -327,13 +331,13 @@ class _Walk:
         self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
         self._job.note_difference(cause, self._bucket.name, key)
 
-    def _in_parallel(self, keys: Sequence[_Key]) -> list[tuple[int, str]]:
+    def _in_parallel(self, keys: Sequence[_KeyPlan]) -> list[tuple[int, str]]:
         """Import keys in threads, and abort their transfers if the job is halted."""
         threads = min(len(keys), settings.RS3GW_S3_REGION_CONNECTIONS)
         if threads <= 1:
             return [self._import_key(key) for key in keys]
 
-        def in_thread(key: _Key) -> tuple[int, str]:
+        def in_thread(key: _KeyPlan) -> tuple[int, str]:
             try:
                 return self._import_key(key)
             finally:
@@ -346,14 +350,14 @@ class _Walk:
                     self._transfer.halted.set()
         return [future.result() for future in futures]
 
-    def _import_key(self, key: _Key) -> tuple[int, str]:
+    def _import_key(self, key: _KeyPlan) -> tuple[int, str]:
         """Fetch the versions of a key; return their bytes, and the cause of a failure or "".
 
         Raises:
             PeerError: The source stopped answering.
             Rs3gwError: This region cannot store objects now.
         """
-        if problem := problem_of(key.newest.key):
+        if problem := key_problem(key.newest.key):
             return 0, problem
         try:
             return self._fetch(key)
@@ -365,14 +369,16 @@ class _Walk:
                 raise
             return 0, cause
 
-    def _fetch(self, key: _Key) -> tuple[int, str]:
+    def _fetch(self, key: _KeyPlan) -> tuple[int, str]:
         # Fetch what a client has just written on another node, so that the import does not
         # replace it.
         read_repair.prepare_read(self._bucket, key.newest.key, is_behind=True)
         source, bucket, transfer = self._source, self._bucket, self._transfer
         return sum(import_version(source, bucket, one, transfer) for one in key.wanted), ""
 
-    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+    def _check_deleted(
+        self, after: str, until: str, keys: Sequence[Sequence[ListedVersion]]
+    ) -> None:
         """Report the copies in a key range that the source has deleted; they stay here."""
         copies = ObjectVersion.objects.filter(
             bucket=self._bucket, is_latest=True, state=ObjectState.LIVE, key__gt=after
@@ -383,33 +389,33 @@ class _Walk:
         rows = copies.filter(headers__has_key="imported").values_list("key", flat=True)
         for key in rows.iterator():
             if key not in listed:
-                self._note_difference(GONE_THERE, key)
+                self._note_difference(DELETED_AT_SOURCE, key)
 
 
-class _ExactWalk(_Walk):
+class _ExactImportRun(_ImportRun):
     """One turn of an exact import."""
 
-    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
-        return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
+    def _plan(self, keys: Sequence[Sequence[ListedVersion]]) -> list[_KeyPlan]:
+        return [_KeyPlan(versions[-1], Step.FETCH, versions) for versions in keys]
 
-    def _import_hidden(self, keys: Sequence[Sequence[Listed]]) -> bool:
+    def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         hidden = self._hidden_keys([versions[-1].key for versions in keys])
-        for start in range(0, len(hidden), KEYS_AT_ONCE):
-            chunk = hidden[start : start + KEYS_AT_ONCE]
+        for start in range(0, len(hidden), KEYS_PER_CHECKPOINT):
+            chunk = hidden[start : start + KEYS_PER_CHECKPOINT]
             if self._turn.is_halted() or not self._import_all(self._plan(chunk)):
                 return False
         self._job.done_objects += len(hidden)
         self._job.done_bytes += sum(one.size_bytes for versions in hidden for one in versions)
         return True
 
-    def _hidden_keys(self, listed: Sequence[str]) -> list[list[Listed]]:
+    def _hidden_keys(self, listed: Sequence[str]) -> list[list[ListedVersion]]:
         """Return the keys such as `a/b`, which MinIO does not list while there is an object `a`."""
         # An empty result means something only if the same request finds a key that exists.
         if not any(map(self._source.is_on_drives, listed[:3])):
             if NOT_SEARCHED not in self._job.causes:
                 self._note_difference(NOT_SEARCHED, listed[0])
             return []
-        hidden: list[list[Listed]] = []
+        hidden: list[list[ListedVersion]] = []
         with ThreadPoolExecutor(settings.RS3GW_S3_REGION_CONNECTIONS, "import") as pool:
             for key, below in zip(listed, pool.map(self._keys_below, listed), strict=True):
                 if below is None:
@@ -417,23 +423,27 @@ class _ExactWalk(_Walk):
                 hidden += below or []
         return hidden
 
-    def _keys_below(self, key: str) -> list[list[Listed]] | None:
+    def _keys_below(self, key: str) -> list[list[ListedVersion]] | None:
         try:
             return self._source.keys_below(key)
         finally:
             release_connections()
 
-    def _fetch(self, key: _Key) -> tuple[int, str]:
+    def _fetch(self, key: _KeyPlan) -> tuple[int, str]:
         history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
         history.sync(key.wanted, with_attributes=self._job.phase == Phase.LAST)
         size_bytes = sum(one.size_bytes for one in history.fetched)
         entries = entries_of(self._bucket, key.newest.key)
         if all(map(is_imported, entries)):
             return size_bytes, "" if history.fetched else Step.SAME.value
-        is_written = any(not is_imported(e) and not e.is_delete_marker for e in in_order(entries))
+        is_written = any(
+            not is_imported(e) and not e.is_delete_marker for e in ordered_live_versions(entries)
+        )
         return size_bytes, (Step.WRITTEN_HERE if is_written else Step.DELETED_HERE).value
 
-    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+    def _check_deleted(
+        self, after: str, until: str, keys: Sequence[Sequence[ListedVersion]]
+    ) -> None:
         """Delete the copies in a key range that the source has deleted; report those that stay."""
         copies = ObjectVersion.objects.filter(
             bucket=self._bucket, key__gt=after, headers__has_key="imported"
@@ -445,7 +455,7 @@ class _ExactWalk(_Walk):
         # If somebody has emptied the source too early, these are the only copies.
         is_emptied = not after and not keys
         while not self._turn.is_halted() and (
-            chunk := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
+            chunk := list(names.filter(key__gt=after)[:KEYS_PER_CHECKPOINT])
         ):
             for key in chunk:
                 if "/" in key and self._source.is_on_drives(key):
@@ -453,8 +463,8 @@ class _ExactWalk(_Walk):
                     continue
                 if not is_emptied:
                     KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
-                if gone([], entries_of(self._bucket, key)):
-                    self._note_difference(GONE_THERE, key)
+                if deleted_at_source([], entries_of(self._bucket, key)):
+                    self._note_difference(DELETED_AT_SOURCE, key)
             after = chunk[-1]
 
 
@@ -463,7 +473,7 @@ def _cause_of(error: Rs3gwError) -> str | None:
     if isinstance(error, WriteIndeterminate):
         # It is stored here, and on its way to the other nodes.
         return ""
-    if isinstance(error, Overtaken):
+    if isinstance(error, KeyChangedLocally):
         return Step.WRITTEN_HERE.value
     is_denied = isinstance(error, DestinationRefused) and error.outcome is Outcome.CONFIG_ERROR
     if isinstance(error, EventRefused) or is_denied:

@@ -11,8 +11,8 @@ from urllib.parse import quote, unquote, urlencode
 from botocore.exceptions import ClientError
 
 from replication.regions.importing.core import minio_formats
-from replication.regions.importing.core.import_plan import Listed
-from replication.regions.s3_endpoints.errors import translated
+from replication.regions.importing.core.import_plan import ListedVersion
+from replication.regions.s3_endpoints.errors import translate_errors
 from rs3gw.common.errors import Rs3gwError
 
 RESPONSE_BYTES_MAX = 64 * 2**20
@@ -33,11 +33,11 @@ def read_config(client: Any, secret_key: str) -> str:
         raise AdminApiUnavailable("MinIO's configuration has an unknown format.") from None
 
 
-def inspect(client: Any, bucket: str, pattern: str, prefix: str) -> dict[str, list[Listed]]:
+def inspect(client: Any, bucket: str, pattern: str, prefix: str) -> dict[str, list[ListedVersion]]:
     """Return the versions of the keys whose files match a pattern, as `mc support inspect` does."""
     response = _get(client, "inspect-data", volume=bucket, file=pattern)
     try:
-        return minio_formats.versions_in(response, bucket, prefix)
+        return minio_formats.parse_inspect_response(response, bucket, prefix)
     except ValueError:
         raise AdminApiUnavailable("MinIO's metadata has an unknown format.") from None
 
@@ -45,7 +45,7 @@ def inspect(client: Any, bucket: str, pattern: str, prefix: str) -> dict[str, li
 def _get(client: Any, operation: str, **query: str) -> bytes:
     client.meta.events.register("before-sign.s3.GetObject", _restore_query, unique_id=__name__)
     key = _FOLDER + operation + (f"?{urlencode(query, quote_via=quote)}" if query else "")
-    with translated(client.meta.endpoint_url):
+    with translate_errors(client.meta.endpoint_url):
         try:
             response = client.get_object(Bucket=_BUCKET, Key=key)
         except ClientError as error:

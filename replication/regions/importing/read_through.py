@@ -25,13 +25,13 @@ from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
 from replication.regions.importing.core import version_comparison
 from replication.regions.importing.core.import_plan import (
     WHOLE_BYTES_MAX,
-    Found,
     Options,
-    problem_of,
+    SourceObject,
+    key_problem,
 )
-from replication.regions.importing.exact_versions import KeyHistory, entries_of, marker_of
+from replication.regions.importing.exact_versions import KeyHistory, delete_marker_entry, entries_of
 from replication.regions.importing.fetched_objects import (
-    Overtaken,
+    KeyChangedLocally,
     Transfer,
     import_version,
     with_bucket_defaults,
@@ -81,7 +81,7 @@ _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
 
 
-def seek(
+def find_at_source(
     bucket: Bucket,
     key: str,
     *,
@@ -99,11 +99,11 @@ def seek(
         Rs3gwError: The object cannot be stored.
     """
     job = _imports.get().get(bucket.incarnation)
-    if job is None or problem_of(key) or (held and version_id):
+    if job is None or key_problem(key) or (held and version_id):
         return held
     if job.options.get("is_exact"):
         try:
-            return _seek_exact(job, bucket, key, version_id, is_stored=is_stored)
+            return _find_exact_version(job, bucket, key, version_id, is_stored=is_stored)
         except SourceUnavailable:
             if held is None:
                 raise
@@ -111,33 +111,33 @@ def seek(
     if held or version_id or rows.read_siblings(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
-    with _connected(job) as source:
+    with _source_connection(job) as source:
         source_object = source.head(key)
         if source_object is None:
             return None
         if not is_stored:
             return _entry_at_source(bucket, source_object)
         bucket_consistency.preflight(bucket)
-        with suppress(Overtaken):
+        with suppress(KeyChangedLocally):
             import_version(source, bucket, source_object.listed, Transfer())
     return selectors.find_version(bucket, key)
 
 
-def _seek_exact(
+def _find_exact_version(
     job: CopyJob, bucket: Bucket, key: str, version_id: str | None, *, is_stored: bool
 ) -> Entry | None:
     """Return the version that a client would get if the import of its key were complete."""
     entries = entries_of(bucket, key, version_id)
-    local = version_comparison.by_id(entries)
+    local = version_comparison.entries_by_version_id(entries)
     written_here = {
         name for name, entry in local.items() if not version_comparison.is_imported(entry)
     }
-    live = version_comparison.in_order(entries)
+    live = version_comparison.ordered_live_versions(entries)
     if live and live[-1].version_id in written_here:
         return live[-1]
     if written_here and (version_id or not bucket.versioning):
         return None
-    with _connected(job) as source:
+    with _source_connection(job) as source:
         versions = source.versions_of(key)
         wanted = [one for one in versions if version_id in (None, one.version_id)]
         listed = next((one for one in reversed(wanted) if one.version_id not in written_here), None)
@@ -151,7 +151,7 @@ def _seek_exact(
         if not version_comparison.is_missing(listed, local):
             return local[listed.version_id]
         if listed.is_delete:
-            return marker_of(bucket, listed)
+            return delete_marker_entry(bucket, listed)
         source_object = source.head(key, listed.version_id)
     if source_object is None:
         raise SourceUnavailable
@@ -159,8 +159,8 @@ def _seek_exact(
     return replace(away, headers=replace(away.headers, lock=source_object.lock))
 
 
-def fetch(bucket: Bucket, entry: Entry) -> Entry:
-    """Store an object that `is_at_source` and return its entry; raises the errors of `seek`.
+def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:
+    """Store an object that `is_at_source` and return its entry; raises like `find_at_source`.
 
     A large object stays at the source, and so does one whose older versions must be imported first.
     """
@@ -169,7 +169,7 @@ def fetch(bucket: Bucket, entry: Entry) -> Entry:
     if has_versions or entry.size_bytes > WHOLE_BYTES_MAX:
         return entry
     with suppress(KeyClaimed):
-        return seek(bucket, entry.key, is_stored=True) or entry
+        return find_at_source(bucket, entry.key, is_stored=True) or entry
     # The import or another request is storing it now; its bytes can be passed through meanwhile.
     return selectors.find_version(bucket, entry.key) or entry
 
@@ -184,7 +184,7 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
     job = _imports.get().get(bucket.incarnation)
     if job is None:
         raise SourceUnavailable
-    with _connected(job) as source:
+    with _source_connection(job) as source:
         head = source.head(entry.key, entry.headers.imported.get("version", ""))
         if head is None or head.listed.mark != entry.headers.imported:
             raise SourceUnavailable
@@ -199,7 +199,7 @@ def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def _connected(job: CopyJob) -> Iterator["Source"]:
+def _source_connection(job: CopyJob) -> Iterator["Source"]:
     """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
     link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
@@ -226,7 +226,7 @@ def _connected(job: CopyJob) -> Iterator["Source"]:
         _fetches.release()
 
 
-def _entry_at_source(bucket: Bucket, source_object: Found) -> Entry:
+def _entry_at_source(bucket: Bucket, source_object: SourceObject) -> Entry:
     return Entry(
         bucket_id=bucket.pk,
         key=source_object.listed.key,

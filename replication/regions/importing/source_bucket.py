@@ -17,18 +17,18 @@ from replication.regions.importing.core.import_plan import (
     LISTED_MAX,
     TAGS_MAX,
     BadListing,
-    Found,
-    Listed,
+    ListedVersion,
+    SourceObject,
     check_page,
     clean_metadata,
-    clean_tag,
-    clean_text,
-    parts_in,
+    decode_header_value,
+    normalize_etag,
+    part_count_of,
 )
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.core import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints.endpoint_connection import Connection
-from replication.regions.s3_endpoints.errors import is_bucket_missing, translated
+from replication.regions.s3_endpoints.errors import is_bucket_missing, translate_errors
 from rs3gw.common import clock
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
@@ -60,14 +60,14 @@ class Source:
         self._connection = connection
         self._bucket = bucket
 
-    def list_page(self, after: str) -> tuple[list[Listed], bool]:
+    def list_page(self, after: str) -> tuple[list[ListedVersion], bool]:
         """Return the newest versions that follow a key, and whether those are the last ones."""
         start = {"StartAfter": after} if after else {}
         answer = self._request("list_objects_v2", MaxKeys=LISTED_MAX, **start)
-        page = [_listed(one) for one in _rows(answer, "Contents")]
+        page = [_parse_listed_version(one) for one in _rows(answer, "Contents")]
         return self._checked(page, after, answer)
 
-    def versions_of(self, key: str) -> list[Listed]:
+    def versions_of(self, key: str) -> list[ListedVersion]:
         """Return the versions of one key, the oldest first."""
         keys, _ = self.list_versions("", prefix=key)
         if keys and keys[0][0].key == key:
@@ -82,28 +82,30 @@ class Source:
     def is_on_drives(self, key: str) -> bool:
         """Return whether MinIO stores a key, listed or not; False if it does not say."""
         try:
-            return bool(self._inspect(minio_formats.pattern_of(key), key).get(key))
+            return bool(self._inspect(minio_formats.metadata_glob(key), key).get(key))
         except minio_admin_api.AdminApiUnavailable:
             return False
 
-    def keys_below(self, key: str) -> list[list[Listed]] | None:
+    def keys_below(self, key: str) -> list[list[ListedVersion]] | None:
         """Return the versions of the keys that MinIO hides behind an object, the oldest first.
 
         None if MinIO does not say.
         """
-        found: dict[str, list[Listed]] = {}
+        found: dict[str, list[ListedVersion]] = {}
         try:
-            for pattern in minio_formats.patterns_below(key):
+            for pattern in minio_formats.metadata_globs_below(key):
                 found |= self._inspect(pattern, key)
         except minio_admin_api.AdminApiUnavailable:
             return None
-        keys = (list(filter(None, map(self._completed, found[name]))) for name in sorted(found))
+        keys = (
+            list(filter(None, map(self._with_etag_and_size, found[name]))) for name in sorted(found)
+        )
         return [versions for versions in keys if versions]
 
-    def _inspect(self, pattern: str, prefix: str) -> dict[str, list[Listed]]:
+    def _inspect(self, pattern: str, prefix: str) -> dict[str, list[ListedVersion]]:
         return minio_admin_api.inspect(self._connection.client, self._bucket, pattern, prefix)
 
-    def _completed(self, listed: Listed) -> Listed | None:
+    def _with_etag_and_size(self, listed: ListedVersion) -> ListedVersion | None:
         """Return a version with its entity tag and size; None if it no longer exists."""
         if listed.is_delete:
             return listed
@@ -114,14 +116,14 @@ class Source:
             return listed
         return replace(found.listed, modified_ms=listed.modified_ms) if found else None
 
-    def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
+    def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[ListedVersion]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""
-        versions: list[Listed] = []
+        versions: list[ListedVersion] = []
         marker: dict[str, str] = {"KeyMarker": after} if after else {}
         while True:
             count = FIRST_VERSIONS if prefix and not versions else LISTED_MAX
             answer = self._request("list_object_versions", MaxKeys=count, Prefix=prefix, **marker)
-            page, is_last = self._checked(_by_age(answer), after, answer)
+            page, is_last = self._checked(_versions_oldest_first(answer), after, answer)
             # A later page has older versions.
             versions = sorted(page + versions, key=lambda one: one.key)
             if is_last or len({one.key for one in versions}) > 1:
@@ -132,7 +134,7 @@ class Source:
             }
             if len(versions) > 10 * LISTED_MAX or not all(marker.values()):
                 raise self._refused("it lists a key with more versions than can be imported")
-        by_key: dict[str, list[Listed]] = {}
+        by_key: dict[str, list[ListedVersion]] = {}
         for one in versions:
             by_key.setdefault(one.key, []).append(one)
         if not is_last:
@@ -141,8 +143,8 @@ class Source:
         return list(by_key.values()), is_last
 
     def _checked(
-        self, page: list[Listed], after: str, answer: Mapping[str, Any]
-    ) -> tuple[list[Listed], bool]:
+        self, page: list[ListedVersion], after: str, answer: Mapping[str, Any]
+    ) -> tuple[list[ListedVersion], bool]:
         is_last = not answer.get("IsTruncated")
         try:
             check_page(page, after)
@@ -156,7 +158,7 @@ class Source:
         text = f"Cannot import from {self._connection.address}: {why}."
         return DestinationRefused(text, Outcome.FAILED)
 
-    def head(self, key: str, version_id: str = "") -> Found | None:
+    def head(self, key: str, version_id: str = "") -> SourceObject | None:
         """Return an object's headers; None if the source has no such object."""
         try:
             answer = self._request("head_object", **_object_arguments(key, version_id))
@@ -164,9 +166,9 @@ class Source:
             return None
         return self._parse_object(key, version_id, answer)
 
-    def first_part_bytes(self, listed: Listed) -> int:
+    def first_part_bytes(self, listed: ListedVersion) -> int:
         """Return the size of an object's first part; 0 when it has no parts, or it is not known."""
-        if not parts_in(listed.tag):
+        if not part_count_of(listed.tag):
             return 0
         named = _object_arguments(listed.key, listed.version_id)
         try:
@@ -174,12 +176,12 @@ class Source:
         except (EventRefused, KeyError, ValueError):
             return 0
 
-    def open(self, key: str, version_id: str = "") -> tuple[Found, Iterator[bytes]]:
+    def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
         answer = self._request("get_object", **_object_arguments(key, version_id))
         source_object = self._parse_object(key, version_id, answer)
         return source_object, self._read(answer["Body"], source_object.listed.size_bytes)
 
-    def read(self, listed: Listed, start: int, length: int) -> Iterator[bytes]:
+    def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an object; fail if the object has changed since it was listed."""
         if length == 0:
             return
@@ -197,7 +199,7 @@ class Source:
         try:
             while left:
                 began = clock.monotonic()
-                with translated(address):
+                with translate_errors(address):
                     chunk = body.read(min(READ_BYTES, left))
                 waited_seconds += clock.monotonic() - began
                 if not chunk:
@@ -212,13 +214,13 @@ class Source:
         finally:
             body.close()
 
-    def _parse_object(self, key: str, version_id: str, answer: Mapping[str, Any]) -> Found:
+    def _parse_object(self, key: str, version_id: str, answer: Mapping[str, Any]) -> SourceObject:
         size_bytes = answer.get("ContentLength")
         if not isinstance(size_bytes, int) or size_bytes < 0:
             raise EventRefused(f"{key}: its source did not report its size")
-        listed = Listed(
+        listed = ListedVersion(
             key=key,
-            tag=clean_tag(answer.get("ETag")),
+            tag=normalize_etag(answer.get("ETag")),
             size_bytes=size_bytes,
             version_id=version_id,
             modified_ms=_modified_ms(answer),
@@ -230,22 +232,22 @@ class Source:
             raise EventRefused(f"{key}: its metadata is too large")
         has_tags = answer.get("TagCount") and self._connection.features.known.tags
         texts: dict[str, Any] = {
-            name: clean_text(answer.get(field)) for name, field in _HEADERS.items()
+            name: decode_header_value(answer.get(field)) for name, field in _HEADERS.items()
         }
         headers = ObjectHeaders(
-            content_type=clean_text(answer.get("ContentType")) or DEFAULT_CONTENT_TYPE,
+            content_type=decode_header_value(answer.get("ContentType")) or DEFAULT_CONTENT_TYPE,
             metadata=metadata,
             tags=self._tags(key, version_id) if has_tags else {},
             imported=listed.mark,
             **texts,
         )
         is_plain = answer.get("ServerSideEncryption") in (None, "AES256")
-        return Found(
+        return SourceObject(
             listed=listed,
             headers=headers,
             has_md5=is_plain,
             is_encrypted="ServerSideEncryption" in answer,
-            lock=_lock(answer),
+            lock=_parse_lock(answer),
         )
 
     def _tags(self, key: str, version_id: str) -> dict[str, str]:
@@ -256,7 +258,7 @@ class Source:
         return {str(row.get("Key"))[:128]: str(row.get("Value", ""))[:256] for row in rows}
 
     def _request(self, operation: str, **arguments: Any) -> Mapping[str, Any]:
-        with translated(self._connection.address):
+        with translate_errors(self._connection.address):
             try:
                 answer: Mapping[str, Any] = getattr(self._connection.client, operation)(
                     Bucket=self._bucket, **arguments
@@ -290,16 +292,16 @@ def _rows(answer: Mapping[str, Any], name: str) -> list[Mapping[str, Any]]:
     return [row for row in answer.get(name, []) if isinstance(row, dict)]
 
 
-def _by_age(answer: Mapping[str, Any]) -> list[Listed]:
+def _versions_oldest_first(answer: Mapping[str, Any]) -> list[ListedVersion]:
     """Return the versions of a listing by key, the oldest of each first.
 
     The library separates versions from deletes and so loses their order. Dates, and which one is
     the latest, restore it except within the same second.
     """
-    dated: list[tuple[str, float, bool, int, Listed]] = []
+    dated: list[tuple[str, float, bool, int, ListedVersion]] = []
     for name, is_delete in (("DeleteMarkers", True), ("Versions", False)):
         for position, row in enumerate(_rows(answer, name)):
-            listed = _listed(row, is_delete=is_delete)
+            listed = _parse_listed_version(row, is_delete=is_delete)
             modified = row.get("LastModified")
             seconds = 0.0 if modified is None else modified.timestamp()
             is_latest = row.get("IsLatest") is True
@@ -307,10 +309,10 @@ def _by_age(answer: Mapping[str, Any]) -> list[Listed]:
     return [row[-1] for row in sorted(dated, key=lambda row: row[:-1])]
 
 
-def _listed(row: Mapping[str, Any], *, is_delete: bool = False) -> Listed:
-    return Listed(
+def _parse_listed_version(row: Mapping[str, Any], *, is_delete: bool = False) -> ListedVersion:
+    return ListedVersion(
         key=str(row.get("Key", "")),
-        tag=clean_tag(row.get("ETag")),
+        tag=normalize_etag(row.get("ETag")),
         size_bytes=0 if is_delete else int(row.get("Size", -1)),
         version_id=str(row.get("VersionId", ""))[:1024],
         is_delete=is_delete,
@@ -322,7 +324,7 @@ def _modified_ms(row: Mapping[str, Any]) -> int:
     return clock.to_ms(row["LastModified"]) if row.get("LastModified") else clock.now_ms()
 
 
-def _lock(answer: Mapping[str, Any]) -> dict[str, str]:
+def _parse_lock(answer: Mapping[str, Any]) -> dict[str, str]:
     lock = {}
     mode, until = answer.get("ObjectLockMode"), answer.get("ObjectLockRetainUntilDate")
     if mode in ("GOVERNANCE", "COMPLIANCE") and until:

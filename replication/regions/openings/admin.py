@@ -51,7 +51,7 @@ class RefusalForm(forms.Form):
     cause = forms.CharField(max_length=32, required=False)
 
 
-def incoming(*, region: str = "", bucket: str = "") -> dict[str, object] | None:
+def incoming_context(*, region: str = "", bucket: str = "") -> dict[str, object] | None:
     """Return the context of `replication/_incoming.html`; None if no region is paired."""
     if not _paired_regions():
         return None

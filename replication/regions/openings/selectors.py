@@ -46,14 +46,14 @@ class RefusedChanges:
 
 def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
     """Return the openings for a region and a bucket; "" means all."""
-    rows = list(BucketOpening.objects.filter(**_given(region=region, bucket=bucket)))
+    rows = list(BucketOpening.objects.filter(**_non_empty(region=region, bucket=bucket)))
     owners = current_owners(row.bucket for row in rows) if rows else {}
     return [_opening(row, owners.get(row.bucket)) for row in rows]
 
 
 def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChanges]:
     """Return the refusals for a region and a bucket, problems first; "" means all."""
-    rows = list(refusals.current().filter(**_given(region=region, bucket=bucket)))
+    rows = list(refusals.active_refusals().filter(**_non_empty(region=region, bucket=bucket)))
     if not rows:
         return []
     owners = current_owners(row.bucket for row in rows)
@@ -111,5 +111,5 @@ def _opening(row: BucketOpening, owner: str | None) -> Opening:
     )
 
 
-def _given(**values: str) -> dict[str, str]:
+def _non_empty(**values: str) -> dict[str, str]:
     return {name: value for name, value in values.items() if value}

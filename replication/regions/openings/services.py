@@ -35,13 +35,13 @@ def is_open(region: str, account: str, bucket: Bucket) -> bool:
 
 def is_of_former_owner(opening: BucketOpening) -> bool:
     """Return whether a bucket's name has passed to another account, even one with the same ID."""
-    name = _name(opening.region, opening.bucket, opening.account)
+    name = _register_name(opening.region, opening.bucket, opening.account)
     return bucket_owners.is_register_of_former_owner(SCOPE, name, opening.bucket)
 
 
 def owner_of(opening: BucketOpening) -> str:
     """Return the owner of the bucket that was opened."""
-    name = _name(opening.region, opening.bucket, opening.account)
+    name = _register_name(opening.region, opening.bucket, opening.account)
     return bucket_owners.owner_of_register(SCOPE, name, opening.bucket)
 
 
@@ -55,7 +55,7 @@ def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> Bu
     check_account(account)
     if not is_open(region, account, bucket):
         value = {"owner": bucket.owner, "opened_by": author, "opened_ms": clock.now_ms()}
-        name = _name(region, bucket.name, account)
+        name = _register_name(region, bucket.name, account)
         put_register(scope=SCOPE, name=name, value=value, author=author)
     cause = RefusalCause.NOT_ALLOWED
     refusals.dismiss_all(region, bucket=bucket.name, account=account, cause=cause, author=author)
@@ -71,7 +71,7 @@ def close_bucket(*, bucket: Bucket | str, region: str, account: str, author: str
     name = bucket if isinstance(bucket, str) else bucket.name
     if not BucketOpening.objects.filter(region=region, bucket=name, account=account).exists():
         raise ControlError(f"{name} is not open to {account} of {region}.")
-    delete_register(scope=SCOPE, name=_name(region, name, account), author=author)
+    delete_register(scope=SCOPE, name=_register_name(region, name, account), author=author)
 
 
 def close_all(region: str, *, author: str) -> None:
@@ -104,7 +104,7 @@ def _require_paired(name: str) -> None:
         raise ControlError(f"{name} is not a paired rs3gw region. Pair with it first.")
 
 
-def _name(region: str, bucket: str, account: str) -> str:
+def _register_name(region: str, bucket: str, account: str) -> str:
     return f"{region}/{bucket}/{account}"
 
 

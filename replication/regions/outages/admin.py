@@ -51,7 +51,7 @@ def simulator(request: HttpRequest) -> HttpResponse:
     lasts_seconds = next((one for one, _ in DURATIONS if str(one) == asked), DEFAULT_SECONDS)
     context = {
         "title": "Outage simulator",
-        "parts": outage.parts(),
+        "parts": outage.outage_candidates(),
         "nodes": nodes,
         "regions": regions,
         "lasts": DURATIONS,

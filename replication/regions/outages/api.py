@@ -8,7 +8,7 @@ from replication.log.core.body_placement import Load
 from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Step
-from replication.regions.outages.simulator import Answer
+from replication.regions.outages.simulator import SimulationResult
 from replication.repair.api.healing import LoadSerializer
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
@@ -44,7 +44,7 @@ class EffectsView(APIView):
     @operation("cluster_nodes_effects", query=StepQuerySerializer, answer=ProspectSerializer)
     def get(self, request: Request, data: Data, node_id: str) -> object:
         """Return what would happen if the node left, resumed, was filled up or was removed."""
-        return node_removal.prospect(node_id, Step(data["step"]))
+        return node_removal.predict_step(node_id, Step(data["step"]))
 
 
 NodeLoadSerializer = serializer_of(Load, "NodeLoad")
@@ -58,7 +58,7 @@ NodeOutageSerializer = serializer_of(
     only_there="Changes that no other member has, by member.",
 )
 OutageAnswerSerializer = serializer_of(
-    Answer, "OutageAnswer", weakest="The effect of losing each member on its own."
+    SimulationResult, "OutageAnswer", weakest="The effect of losing each member on its own."
 )
 
 

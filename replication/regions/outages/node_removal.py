@@ -14,13 +14,13 @@ from replication.log.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
-from replication.regions.outages.core.outage_effects import without_nodes
+from replication.regions.outages.core.outage_effects import predict_node_outage
 from replication.regions.outages.core.removal_effects import Effect, Facts, Step, effects
 from replication.repair.healing import body_health
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Prospect:
+class StepPrediction:
     """What a step would do.
 
     Attributes:
@@ -36,7 +36,7 @@ class Prospect:
     has_majority: bool
 
 
-def steps_of(node: NodeInfo) -> tuple[Step, ...]:
+def available_steps(node: NodeInfo) -> tuple[Step, ...]:
     """Return what can be done to a node from here; a node that answers must do it itself."""
     if not conf.is_enabled():
         return ()
@@ -48,24 +48,24 @@ def steps_of(node: NodeInfo) -> tuple[Step, ...]:
     return (Step.LEAVE, Step.REBUILD) if node.lifecycle == Lifecycle.ACTIVE else ()
 
 
-def check(node_id: str, step: Step) -> None:
+def check_step(node_id: str, step: Step) -> None:
     """Raise `ControlError` if there is no such node, or this node cannot take the step for it."""
     node = cluster_selectors.member(node_id)
     if node is None:
         raise ControlError(f"No node {node_id} is in the cluster.")
-    if step not in steps_of(node):
-        raise ControlError(_why_not(node, step))
+    if step not in available_steps(node):
+        raise ControlError(_unavailable_reason(node, step))
 
 
-def prospect(node_id: str, step: Step) -> Prospect:
-    """Return what a step would do to a node and its region; raises the errors of `check`."""
-    check(node_id, step)
+def predict_step(node_id: str, step: Step) -> StepPrediction:
+    """Return what a step would do to a node and its region; raises the errors of `check_step`."""
+    check_step(node_id, step)
     is_departure = step in (Step.LEAVE, Step.REMOVE)
     facts = _facts_without(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:
         held = body_health.preview().before.get(node_id, Load())
         facts = replace(facts, held=held, missing=body_health.summary().missing)
-    return Prospect(
+    return StepPrediction(
         effects=effects(step, facts),
         moved=facts.moved,
         seconds=facts.seconds,
@@ -74,7 +74,7 @@ def prospect(node_id: str, step: Step) -> Prospect:
     )
 
 
-def _why_not(node: NodeInfo, step: Step) -> str:
+def _unavailable_reason(node: NodeInfo, step: Step) -> str:
     if not conf.is_enabled():
         return "The cluster is switched off: set RS3GW_CLUSTER_ENABLED=true."
     if node.is_self:
@@ -107,8 +107,8 @@ def _facts_without(node_id: str, step: Step) -> Facts:
     return Facts(
         node_id=node_id,
         buckets=len(now.buckets),
-        copies_before=_copies(now.plan, factor),
-        copies_after=_copies(after, factor),
+        copies_before=_copy_count(now.plan, factor),
+        copies_after=_copy_count(after, factor),
         members=len(counted),
         answering=len(counted & now.reachable),
         awaited_by=tuple(
@@ -116,7 +116,7 @@ def _facts_without(node_id: str, step: Step) -> Facts:
             for node in cluster_selectors.members()
             if node.awaits is not None and node_id in node.awaits.nodes
         ),
-        outage=without_nodes([node_id], remaining),
+        outage=predict_node_outage([node_id], remaining),
         moves=moves,
         seconds=size_bytes / rate if rate else None,
         free={
@@ -127,6 +127,6 @@ def _facts_without(node_id: str, step: Step) -> Facts:
     )
 
 
-def _copies(plan: Plan, factor: int) -> int:
+def _copy_count(plan: Plan, factor: int) -> int:
     takers = sum(member.weight > 0 for member in plan.members)
     return min(factor or takers, takers)

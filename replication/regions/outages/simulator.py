@@ -20,8 +20,8 @@ from replication.regions.outages.core.outage_effects import (
     Outage,
     RegionFacts,
     RegionOutage,
-    without_nodes,
-    without_region,
+    predict_node_outage,
+    predict_region_outage,
 )
 from replication.repair.healing import body_health
 from rs3gw.common import clock, identity
@@ -33,7 +33,7 @@ LASTS_SECONDS_MAX = 30 * 86_400
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class SimulationResult:
     """The predicted effects of an outage.
 
     Attributes:
@@ -48,7 +48,7 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Parts:
+class OutageCandidates:
     """The nodes and regions that a simulated outage can include; `silent` nodes are down now."""
 
     nodes: tuple[str, ...]
@@ -56,11 +56,11 @@ class Parts:
     regions: tuple[str, ...]
 
 
-def parts() -> Parts:
+def outage_candidates() -> OutageCandidates:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
     nodes = sorted(node.node_id for node in cluster_selectors.members())
     up = {node.node_id for node in cluster_selectors.routable()}
-    return Parts(
+    return OutageCandidates(
         nodes=tuple(nodes),
         silent=tuple(name for name in nodes if name not in up),
         regions=tuple(
@@ -71,7 +71,7 @@ def parts() -> Parts:
 
 def simulate(
     *, nodes: Collection[str] = (), regions: Collection[str] = (), lasts_seconds: float = 3600.0
-) -> Answer:
+) -> SimulationResult:
     """Predict the effects of losing these members and remote regions.
 
     Raises:
@@ -86,11 +86,12 @@ def simulate(
     if not 0 <= lasts_seconds <= LASTS_SECONDS_MAX:
         raise ControlError("The duration must be between 0 seconds and 30 days.")
     facts = region_facts()
-    return Answer(
-        region=without_nodes(nodes, facts),
-        weakest=tuple(without_nodes([node_id], facts) for node_id in sorted(facts.reachable)),
+    return SimulationResult(
+        region=predict_node_outage(nodes, facts),
+        weakest=tuple(predict_node_outage([node_id], facts) for node_id in sorted(facts.reachable)),
         regions=tuple(
-            without_region(backlogs[name], lasts_seconds=lasts_seconds) for name in sorted(regions)
+            predict_region_outage(backlogs[name], lasts_seconds=lasts_seconds)
+            for name in sorted(regions)
         ),
     )
 
@@ -103,7 +104,7 @@ def region_facts() -> RegionFacts:
         shards=body_health.shard_loads(),
         plan=body_holders.current_plan(),
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
-        only_there=_only_there(),
+        only_there=_unreplicated_counts(),
     )
 
 
@@ -140,7 +141,7 @@ def _backlogs() -> dict[str, Backlog]:
     return backlogs
 
 
-def _only_there() -> dict[str, int]:
+def _unreplicated_counts() -> dict[str, int]:
     """Return how many changes exist only on each member, as last reported."""
     own_id = identity.load().node_id
     reported = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}

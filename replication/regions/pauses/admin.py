@@ -40,7 +40,7 @@ def pause(request: HttpRequest) -> HttpResponse:
     start: dict[str, object] = {
         "regions": named or ReplicationRegion.objects.filter(is_enabled=True)
     }
-    if named and (running := region_pauses.current().get(named[0])):
+    if named and (running := region_pauses.current_pauses().get(named[0])):
         start |= {"until": running.until, "reason": running.reason}
     form = PauseForm(request.POST or None, initial=start)
     if form.is_valid():

@@ -17,7 +17,7 @@ from replication.models import ReplicationRegion
 from replication.regions.core.shares import Share, register_of
 from rs3gw.common import clock
 
-LONGEST = timedelta(days=90)
+PAUSE_DURATION_MAX = timedelta(days=90)
 Regions = Sequence[ReplicationRegion]
 
 
@@ -30,7 +30,7 @@ def pause(
         raise ControlError("Nothing is replicated to another region, so there is nothing to pause.")
     if not (until or reason or any(region.is_enabled for region in regions)):
         raise ControlError(f"{regions[0].name} is paused.")
-    if until and not now < until <= now + LONGEST:
+    if until and not now < until <= now + PAUSE_DURATION_MAX:
         raise ControlError("A pause must end within the next 90 days, such as tomorrow 06:00.")
     if until and (older := cluster.nodes_without("timed-pauses")):
         raise ControlError(
@@ -38,17 +38,17 @@ def pause(
             "end time empty and resume by hand, or upgrade first."
         )
     wanted = Pause(author, now, until and until.astimezone(UTC), reason)
-    _write(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)
+    _update_registers(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)
 
 
 def resume(regions: Regions, *, author: str) -> None:
     paused = [region for region in regions if not region.is_enabled]
     if not paused:
         raise ControlError(f"{regions[0].name if regions else 'Replication'} is not paused.")
-    _write(paused, {"is_enabled": True}, author)
+    _update_registers(paused, {"is_enabled": True}, author)
 
 
-def _write(regions: Regions, change: dict[str, object], author: str) -> None:
+def _update_registers(regions: Regions, change: dict[str, object], author: str) -> None:
     values = {}
     for region in regions:
         register = register_of(Share.REGIONS, region.name, region.home)
@@ -59,7 +59,9 @@ def _write(regions: Regions, change: dict[str, object], author: str) -> None:
         put_register(scope=scope, name=name, value=changed, author=author)
 
 
-def state(region: ReplicationRegion | None, *, is_enabled: bool, author: str) -> dict[str, object]:
+def pause_fields(
+    region: ReplicationRegion | None, *, is_enabled: bool, author: str
+) -> dict[str, object]:
     """Return the fields of a register that is saved for another reason; a running pause stays."""
     if is_enabled:
         return {"is_enabled": True}
@@ -67,7 +69,7 @@ def state(region: ReplicationRegion | None, *, is_enabled: bool, author: str) ->
     return {"is_enabled": False, "pause": running or Pause(author, clock.utcnow()).to_json()}
 
 
-def current() -> dict[str, Pause]:
+def current_pauses() -> dict[str, Pause]:
     """Return the pause of each paused region."""
     paused = ReplicationRegion.objects.filter(is_enabled=False)
     complete = paused.exclude(sealed_pairing_key="", sealed_credentials="")
@@ -75,7 +77,7 @@ def current() -> dict[str, Pause]:
 
 
 def end_expired() -> None:
-    for name, running in current().items():
+    for name, running in current_pauses().items():
         if running.is_over(clock.utcnow()):
             same = ReplicationRegion.objects.filter(name=name, pause=running.to_json())
             same.update(is_enabled=True, pause=None)

@@ -78,7 +78,7 @@ def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) ->
     )
 
 
-def describe(cause: str, message: str, *, region: str) -> str:
+def describe_refusal(cause: str, message: str, *, region: str) -> str:
     """Return for people in the sending region why `region` refuses changes, and what to do."""
     advice = failure_causes.advice_for(cause)
     said = f": {message.rstrip('.')}" if message else ""
@@ -108,7 +108,7 @@ def is_rewrite_due(*, stored_count: int, new_count: int, stored_age: timedelta) 
     return stored_age >= REWRITE_AFTER or new_count >= 9 * stored_count
 
 
-class Clearings:
+class ClearRateLimiter:
     """Limits how often accepted changes end a refusal.
 
     A policy may allow some changes of an account and refuse others. The refusal must then stay, or
@@ -129,7 +129,7 @@ class Clearings:
         self._recent = []
 
 
-class Resends:
+class ResendBackoff:
     """Limits how often refused changes are sent again: each wait is twice the one before."""
 
     def __init__(self) -> None:

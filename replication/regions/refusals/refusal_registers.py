@@ -14,7 +14,7 @@ def older_nodes() -> list[str]:
     return cluster.nodes_without(FEATURE)
 
 
-def store(
+def store_register(
     scope: str, name: str, value: registers.Value, apply: registers.Apply, *, author: str = ""
 ) -> None:
     """Write a register whose scope is applied by `apply`; it does not wait for other nodes."""
@@ -25,6 +25,6 @@ def store(
         put_register(scope=scope, name=name, value=value, author=author)
 
 
-def storable(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
+def sanitize_text(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
     """Return a text of another region as every database can store it."""
     return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()

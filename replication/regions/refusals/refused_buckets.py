@@ -21,15 +21,15 @@ def define_registers() -> None:
     registers.define(SCOPE, _apply)
 
 
-def of_rule(rule: Rule) -> RefusedBucket | None:
+def refusal_for_rule(rule: Rule) -> RefusedBucket | None:
     """Return why a rule's destination refuses its bucket, None if it does not; cached."""
-    refused = _of_region(rule.region).get(rule.bucket)
+    refused = _refusals_by_bucket(rule.region).get(rule.bucket)
     return refused if refused and refused.destination_bucket == rule.target_bucket else None
 
 
-def note(rule: Rule, reason: str, *, since: datetime) -> None:
+def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
     """Note that a rule's destination refuses what was written from `since` on, and why."""
-    reason = refusal_registers.storable(reason)
+    reason = refusal_registers.sanitize_text(reason)
     if known := RefusedBucket.objects.filter(region=rule.region, bucket=rule.bucket).first():
         is_same = (known.destination_bucket, known.reason) == (rule.target_bucket, reason)
         if is_same and known.since <= since:
@@ -40,27 +40,27 @@ def note(rule: Rule, reason: str, *, since: datetime) -> None:
         "reason": reason,
         "since_ms": int(since.timestamp() * 1000) - 1,
     }
-    refusal_registers.store(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
+    refusal_registers.store_register(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
 
 
-def end(region: str, bucket: str) -> None:
+def clear_refusal(region: str, bucket: str) -> None:
     """Note that a region no longer refuses a bucket."""
     if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
-        refusal_registers.store(SCOPE, f"{region}/{bucket}", None, _apply)
+        refusal_registers.store_register(SCOPE, f"{region}/{bucket}", None, _apply)
 
 
-def end_for_former_owner(region: str, bucket: str) -> None:
+def clear_for_former_owner(region: str, bucket: str) -> None:
     """End a refusal that was noted before the bucket's name passed to another account."""
     name = f"{region}/{bucket}"
     # During an upgrade there is no register, and the region's next answer decides.
     if registers.read(SCOPE, name) and bucket_owners.is_register_of_former_owner(
         SCOPE, name, bucket
     ):
-        end(region, bucket)
+        clear_refusal(region, bucket)
 
 
 @cache.cached
-def _of_region(region: str) -> Mapping[str, RefusedBucket]:
+def _refusals_by_bucket(region: str) -> Mapping[str, RefusedBucket]:
     return {row.bucket: row for row in RefusedBucket.objects.filter(region=region)}
 
 

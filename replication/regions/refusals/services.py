@@ -18,14 +18,14 @@ SCOPE = "refusal"
 _UNSTORED_MAX = 1000
 # Changes that this process has refused since it last stored their refusal.
 _unstored: dict[tuple[str, int], int] = process_state.resettable({})
-_clearings = process_state.resettable(core.Clearings())
+_clearings = process_state.resettable(core.ClearRateLimiter())
 
 
 def define_registers() -> None:
     registers.define(SCOPE, _apply)
 
 
-def current() -> QuerySet[Refusal]:
+def active_refusals() -> QuerySet[Refusal]:
     """Return the refusals that have not ended, the latest first."""
     return Refusal.objects.filter(last_at__gte=clock.utcnow() - core.LIFETIME)
 
@@ -41,13 +41,13 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
         key: The key of one of the changes, "" if it has none.
     """
     identity = {
-        "bucket": refusal_registers.storable(bucket, 63),
-        "account": refusal_registers.storable(account, 64),
+        "bucket": refusal_registers.sanitize_text(bucket, 63),
+        "account": refusal_registers.sanitize_text(account, 64),
         "cause": str(cause),
     }
     example = {
-        "message": refusal_registers.storable(message),
-        "key": refusal_registers.storable(key),
+        "message": refusal_registers.sanitize_text(message),
+        "key": refusal_registers.sanitize_text(key),
     }
     try:
         _record(region, identity, example, max(count, 1))
@@ -58,7 +58,7 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
 def clear(*, region: str, bucket: str, account: str) -> None:
     """End the refusal of an account that may write to a bucket now. It never raises."""
     try:
-        is_refused = (bucket, account) in _not_allowed(region)
+        is_refused = (bucket, account) in _not_allowed_pairs(region)
         if is_refused and _clearings.take((region, bucket, account), clock.utcnow()):
             cause = RefusalCause.NOT_ALLOWED
             dismiss_all(region, bucket=bucket, account=account, cause=cause, author="")
@@ -78,7 +78,7 @@ def dismiss_all(region: str, *, author: str, **fields: str) -> int:
 
 
 @cache.cached
-def _not_allowed(region: str) -> frozenset[tuple[str, str]]:
+def _not_allowed_pairs(region: str) -> frozenset[tuple[str, str]]:
     rows = Refusal.objects.filter(region=region, cause=RefusalCause.NOT_ALLOWED)
     return frozenset(rows.values_list("bucket", "account"))
 
@@ -87,7 +87,7 @@ def _record(
     region: str, identity: Mapping[str, str], example: Mapping[str, str], count: int
 ) -> None:
     now = clock.utcnow()
-    stored = current().filter(region=region, **identity).first()
+    stored = active_refusals().filter(region=region, **identity).first()
     if stored is None:
         used = dict(Refusal.objects.filter(region=region).values_list("slot", "last_at"))
         slot = core.choose_slot("/".join(identity.values()), used, now)
@@ -110,7 +110,7 @@ def _record(
 
 
 def _store(region: str, slot: int, value: registers.Value, author: str) -> None:
-    refusal_registers.store(SCOPE, f"{region}/{slot}", value, _apply, author=author)
+    refusal_registers.store_register(SCOPE, f"{region}/{slot}", value, _apply, author=author)
 
 
 def _apply(name: str, value: Mapping[str, Any] | None) -> None:

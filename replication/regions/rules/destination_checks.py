@@ -12,33 +12,35 @@ from rs3gw.storage.selectors import find_bucket
 BUCKETS_MAX = 200
 SECONDS_MAX = 20.0
 # The preview is repeated while somebody types, and must not wait for a silent region each time.
-SILENT_SECONDS = 30.0
+FAILURE_BACKOFF_SECONDS = 30.0
 
 
-def warnings_of(rule: Rule) -> list[str]:
+def destination_warnings(rule: Rule) -> list[str]:
     """Return what the writer of a rule should know of its destination; nothing if it is silent."""
     peer = f"region {rule.region}"
-    if recent_failures.is_failing(peer, within_seconds=SILENT_SECONDS):
+    if recent_failures.is_failing(peer, within_seconds=FAILURE_BACKOFF_SECONDS):
         return []
     started = clock.monotonic()
-    check = _check(rule)
+    check = _check_destination(rule)
     if clock.monotonic() - started >= PERMISSION.timeout_seconds:
         recent_failures.record_failure(peer)
     return [] if check is None else [f"{check.meaning} {check.advice}".strip()]
 
 
-def of_region(region: str) -> list[Check]:
+def check_region_buckets(region: str) -> list[Check]:
     """Return a check for each bucket that a region refuses, or whose settings it does not take."""
     rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = {row.bucket: row.to_rule() for row in rows.select_related("region")}
     deadline = clock.monotonic() + SECONDS_MAX
     asked = (rules[name] for name in sorted(rules)[:BUCKETS_MAX] if clock.monotonic() < deadline)
-    return list(filter(None, map(_check, asked)))
+    return list(filter(None, map(_check_destination, asked)))
 
 
-def _check(rule: Rule) -> Check | None:
+def _check_destination(rule: Rule) -> Check | None:
     bucket, there = find_bucket(rule.bucket), rule.target_bucket
-    answer = bucket and permission.ask(rule.region, bucket=bucket, destination_bucket=there)
+    answer = bucket and permission.request_permission(
+        rule.region, bucket=bucket, destination_bucket=there
+    )
     if not answer or (answer.is_allowed and answer.takes_access_settings):
         return None
     title = f"Bucket {there}"

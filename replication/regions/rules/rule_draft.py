@@ -7,15 +7,15 @@ from django.conf import settings
 
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
-from replication.regions.rules.core.rule_commands import NoMirror, mirrored, rest_call
-from replication.regions.rules.core.rule_wording import describe_filter, notes_of
-from replication.regions.rules.destination_checks import warnings_of
+from replication.regions.rules.core.rule_commands import NotReversible, curl_command, reverse_rule
+from replication.regions.rules.core.rule_wording import describe_filter, rule_notes
+from replication.regions.rules.destination_checks import destination_warnings
 from replication.regions.rules.rule_preview import Preview, Trial, preview, try_key
 from rs3gw.common.slots import Slot
 
 # Shell variables in the commands: the page does not know by which address a node is reached.
-HERE = "$NODE"
-THERE = "$OTHER"
+LOCAL_NODE_VARIABLE = "$NODE"
+REMOTE_NODE_VARIABLE = "$OTHER"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,30 +49,32 @@ class Calls:
 s3_call: Slot[[Rule], S3Call] = Slot()
 
 
-def calls_of(rule: Rule) -> Calls:
+def api_calls_for(rule: Rule) -> Calls:
     """Return a rule as commands; it need not be saved."""
     stored = BucketReplicationConfig.objects.select_related("region").filter(name=rule.name)
     former = next((row.to_rule() for row in stored), None)
     mirror, no_mirror = "", ""
     try:
-        mirror = _mirror(rule)
-    except NoMirror as error:
+        mirror = _reverse_rule_command(rule)
+    except NotReversible as error:
         no_mirror = str(error)
     return Calls(
-        rest=rest_call(rule, node=HERE, former=former),
+        rest=curl_command(rule, node=LOCAL_NODE_VARIABLE, former=former),
         s3=s3_call(rule),
         mirror=mirror,
         no_mirror=no_mirror,
     )
 
 
-def _mirror(rule: Rule) -> str:
+def _reverse_rule_command(rule: Rule) -> str:
     kind = ReplicationRegion.objects.filter(name=rule.region).values_list("kind", flat=True)
     if kind.first() == RegionKind.S3:
-        raise NoMirror(
+        raise NotReversible(
             f"{rule.region} is an S3 endpoint: it stores copies but cannot send any back."
         )
-    return rest_call(mirrored(rule, own_region=settings.RS3GW_REGION), node=THERE)
+    return curl_command(
+        reverse_rule(rule, own_region=settings.RS3GW_REGION), node=REMOTE_NODE_VARIABLE
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,10 +103,10 @@ def preview_draft(
     return Draft(
         rule=rule,
         words=describe_filter(rule.filter),
-        notes=tuple(notes_of(rule)),
-        preview=replace(found, warnings=[*warnings_of(rule), *found.warnings]),
+        notes=tuple(rule_notes(rule)),
+        preview=replace(found, warnings=[*destination_warnings(rule), *found.warnings]),
         tried=try_key(rule, key, tags) if key else None,
-        calls=calls_of(rule),
+        calls=api_calls_for(rule),
     )
 
 

@@ -25,7 +25,10 @@ from replication.regions.rules.core.preview_counts import (
 )
 from replication.regions.sending import region_routes
 from replication.regions.transforms import copy_policies
-from replication.regions.transforms.core.event_rewriting import choose_former, may_leave
+from replication.regions.transforms.core.event_rewriting import (
+    choose_former_rule,
+    may_orphan_copies,
+)
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
@@ -36,8 +39,8 @@ SECONDS_MAX = 2.0
 COMPRESSED_OBJECTS_MAX = 8
 COMPRESSED_BYTES_MAX = 256 * 1024
 # The preview is repeated while somebody types, so the free space is remembered.
-SPACE_KEPT_SECONDS = 30.0
-_spaces: dict[str, tuple[float, int | None]] = process_state.resettable({})
+FREE_BYTES_TTL_SECONDS = 30.0
+_free_bytes_cache: dict[str, tuple[float, int | None]] = process_state.resettable({})
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key > %s AND is_latest AND state = 'live' ORDER BY key LIMIT %s"
@@ -98,13 +101,13 @@ def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
         facts = replace(facts, tags=tags)
     reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
     if not reason:
-        winner = winning_rule(rule, _rivals(rule), facts)
+        winner = winning_rule(rule, _competing_rules(rule), facts)
         if winner is not rule:
             reason = f"the rule {winner.name} has a higher priority and applies instead"
     return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)
 
 
-def _rivals(rule: Rule) -> list[Rule]:
+def _competing_rules(rule: Rule) -> list[Rule]:
     """Return the other saved rules from the same bucket to the same region."""
     others = BucketReplicationConfig.in_effect.filter(bucket=rule.bucket, region__name=rule.region)
     return [row.to_rule() for row in others.exclude(name=rule.name).select_related("region")]
@@ -115,7 +118,7 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
         raise ControlError(f"There is no bucket {rule.bucket!r}.")
-    tally = Tally(rule, _rivals(rule))
+    tally = Tally(rule, _competing_rules(rule))
     samples: list[Entry] = []
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     deadline, is_complete = clock.monotonic() + limit_seconds, True
@@ -127,7 +130,7 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
         if clock.monotonic() > deadline:
             is_complete = False
             break
-    share = _compressed_share(samples, rule.compression_level) if rule.compression else 1.0
+    share = _compression_ratio(samples, rule.compression_level) if rule.compression else 1.0
     wire_bytes = int(tally.size_bytes * share)
     free_bytes = _free_bytes(rule.region)
     return Preview(
@@ -140,13 +143,13 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
         unmatched=tally.unmatched,
         wire_bytes=wire_bytes,
         seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
-        leaving=leaving(rule, seconds_max=limit_seconds),
+        leaving=copies_no_longer_selected(rule, seconds_max=limit_seconds),
         free_bytes=free_bytes,
         warnings=[*_warnings(tally, free_bytes), *_policy_warnings(rule)],
     )
 
 
-def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
+def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     """Return the objects that the saved rule has copied and that no rule selects after the edit."""
     result = Leaving()
     row = (
@@ -154,9 +157,9 @@ def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     )
     former = edited if row is None else row.to_rule()
     bucket = selectors.find_bucket(former.bucket)
-    if bucket is None or not may_leave(former, edited):
+    if bucket is None or not may_orphan_copies(former, edited):
         return result
-    rules = _rivals(former)
+    rules = _competing_rules(former)
     if (edited.bucket, edited.region) == (former.bucket, former.region):
         rules.append(edited)
     ranked, sent_by = sort_by_priority(rules), [replace(former, is_enabled=True)]
@@ -164,7 +167,7 @@ def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
     for entry in _current_objects(bucket.pk):
         event = entries.event_from_entry(entry, bucket, origin_region=entry.origin_region or own)
-        if choose_former(sent_by, ranked, event, own_region=own) is not None:
+        if choose_former_rule(sent_by, ranked, event, own_region=own) is not None:
             result.add(entry_properties(entry))
         if clock.monotonic() > deadline:
             result.is_complete = False
@@ -179,7 +182,7 @@ def _current_objects(bucket_id: int) -> Iterator[Entry]:
         last = page[-1][2]
 
 
-def _compressed_share(samples: list[Entry], level: int) -> float:
+def _compression_ratio(samples: list[Entry], level: int) -> float:
     """Return the compression ratio of these objects' first bytes."""
     plain, compressed = 0, 0
     compressor = zstandard.ZstdCompressor(level=level)
@@ -202,15 +205,15 @@ def _bytes_per_second(rule: Rule) -> float:
 
 
 def _free_bytes(region_name: str) -> int | None:
-    asked_at, free_bytes = _spaces.get(region_name, (-SPACE_KEPT_SECONDS, None))
+    asked_at, free_bytes = _free_bytes_cache.get(region_name, (-FREE_BYTES_TTL_SECONDS, None))
     now = clock.monotonic()
-    if now - asked_at >= SPACE_KEPT_SECONDS:
-        free_bytes = _ask_for_space(region_name)
-        _spaces[region_name] = now, free_bytes
+    if now - asked_at >= FREE_BYTES_TTL_SECONDS:
+        free_bytes = _fetch_free_bytes(region_name)
+        _free_bytes_cache[region_name] = now, free_bytes
     return free_bytes
 
 
-def _ask_for_space(region_name: str) -> int | None:
+def _fetch_free_bytes(region_name: str) -> int | None:
     region = ReplicationRegion.objects.filter(name=region_name, is_enabled=True).first()
     if region is None or not region.sealed_pairing_key:
         return None
@@ -224,7 +227,7 @@ def _ask_for_space(region_name: str) -> int | None:
 def _policy_warnings(rule: Rule) -> tuple[str, ...]:
     """Return which parts of the policy stay here; an S3 endpoint gets no settings anyway."""
     is_s3 = ReplicationRegion.objects.filter(name=rule.region, kind=RegionKind.S3).exists()
-    return () if is_s3 else copy_policies.notes(rule)
+    return () if is_s3 else copy_policies.policy_warnings(rule)
 
 
 def _warnings(tally: Tally, free_bytes: int | None) -> list[str]:

@@ -13,7 +13,13 @@ from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
 from replication.regions import rule_owners
 from replication.regions.core.shares import Share, register_of
-from replication.regions.rules.core.rule_wording import SINCE, Change, changes, content_of, etag_of
+from replication.regions.rules.core.rule_wording import (
+    SINCE,
+    Change,
+    content_of,
+    etag_of,
+    option_changes,
+)
 from replication.regions.rules.rule_writes import save_rule
 
 SHOWN_MAX = 100
@@ -51,7 +57,7 @@ def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
         has_current |= is_current
         edits: tuple[Change, ...] = ()
         if before is not None and not before.is_deleted and not row.is_deleted:
-            edits = changes(content_of(before.value or {}), content)
+            edits = option_changes(content_of(before.value or {}), content)
         revisions.append(
             RuleRevision(
                 name=f"{row.actor}.{row.seq}",
@@ -109,7 +115,7 @@ def restore_rule(
 def _refuse_other_owner(rule: BucketReplicationConfig, revision: Mapping[str, Any]) -> None:
     """Refuse a revision that would send one account's objects where another one sent its own."""
     bucket = str(revision["bucket"])
-    owner = rule_owners.owner_in(rule.name, rule.home, revision)
+    owner = rule_owners.owner_from_register(rule.name, rule.home, revision)
     future_owner = rule.owner if bucket == rule.bucket else bucket_owners.current_owner(bucket)
     if owner and owner != future_owner:
         raise ControlError(

@@ -22,15 +22,19 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import destinations, rule_owners, shared_rows
-from replication.regions.copying.copy_removal import snapshot
+from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.shares import Share, register_of
 from replication.regions.rules import rule_preview
 from replication.regions.sending import region_routes
 from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status import topology
-from replication.regions.sync_status.core.rule_loops import lossy_ring
+from replication.regions.sync_status.core.rule_loops import transforming_loop_problem
 from replication.regions.transforms import copy_policies
-from replication.regions.transforms.core.event_rewriting import body_steps, check_rule, may_leave
+from replication.regions.transforms.core.event_rewriting import (
+    body_steps,
+    check_rule,
+    may_orphan_copies,
+)
 from rs3gw.common import clock, hlc
 from rs3gw.storage.models import ClockShard
 
@@ -39,7 +43,7 @@ def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
     return bucket_owners.status_of(rule.bucket, rule.owner)
 
 
-def checked_rule(
+def validate_rule(
     *,
     name: str,
     bucket: str,
@@ -91,16 +95,18 @@ def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> No
         is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
         if not is_moved and not may_select_more(former, rule):
             return
-    if refusal := destinations.refusal(rule.region, rule.target_bucket):
+    if refusal := destinations.refusal_reason(rule.region, rule.target_bucket):
         raise ControlError(refusal)
 
 
-def ask_region(rule: Rule, region: ReplicationRegion, *, sends_offer: bool = True) -> None:
+def negotiate_with_region(
+    rule: Rule, region: ReplicationRegion, *, sends_offer: bool = True
+) -> None:
     """Refuse a rule that its region cannot work with, and offer read-through to the region."""
     if body_steps(rule) and region.kind != RegionKind.S3:
-        _refuse_lossy_ring(rule, region)
+        _refuse_transforming_loop(rule, region)
     if sends_offer and rule.read_through and rule.is_enabled:
-        allowed_buckets.send(rule)
+        allowed_buckets.send_offer(rule)
 
 
 def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
@@ -130,11 +136,11 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         ObjectsLeave: There are such copies, and `left` is None.
         ControlError: The rule is invalid, or conflicts with another one.
     """
-    wanted, stored = checked_rule(name=name, bucket=bucket, region=region, **options)
+    wanted, stored = validate_rule(name=name, bucket=bucket, region=region, **options)
     former, home = (stored.to_rule(), stored.home) if stored else (None, "")
     wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
     is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
-    ask_region(wanted, region, sends_offer=sends_offer and is_in_effect)
+    negotiate_with_region(wanted, region, sends_offer=sends_offer and is_in_effect)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
     removal = _removal_job(former, places_since_ms) if former and removes_copies else None
@@ -160,7 +166,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     if is_in_effect:
         _start_backfill(former, wanted, author)
         if region.kind == RegionKind.RS3GW and may_select_more(former, wanted):
-            _refit_other_policies(wanted, author)
+            _resend_overlapping_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
 
@@ -175,10 +181,10 @@ def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
         controls.start(order, reason if former else "new rule", author=author, restart=True)
 
 
-def _refit_other_policies(rule: Rule, author: str) -> None:
+def _resend_overlapping_policies(rule: Rule, author: str) -> None:
     """Start the jobs of other buckets whose copied policy would open a rule's copies too."""
     for other in copy_policies.rules_to_same_keys(rule):
-        if other.is_enabled and copy_policies.may_have_opened(other):
+        if other.is_enabled and copy_policies.may_have_granted_access(other):
             order = JobSpec(
                 kind=CopyKind.BACKFILL, region=other.region, bucket=other.bucket, rule=other.name
             )
@@ -190,7 +196,7 @@ def _removes_copies(former: Rule, wanted: Rule, left: OnDeselect | None) -> bool
     """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
     if left == OnDeselect.KEEP:
         return False
-    unmatched = rule_preview.leaving(wanted)
+    unmatched = rule_preview.copies_no_longer_selected(wanted)
     if unmatched.is_any and left is None:
         raise ObjectsLeave(
             f"{unmatched} that {former.name} copies to {former.region} would no longer match. "
@@ -207,7 +213,7 @@ def _removal_job(former: Rule, edited_at_ms: int) -> JobSpec:
         region=former.region,
         bucket=former.bucket,
         rule=former.name,
-        former=snapshot(replace(former, places_since_ms=edited_at_ms)),
+        former=serialize_rule(replace(former, places_since_ms=edited_at_ms)),
     )
     # Before the rule is saved: this refuses too many edits while such a job runs.
     controls.previous_rules(order)
@@ -240,13 +246,13 @@ def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) 
     save_rule(name=rule.name, bucket=rule.bucket, region=current.region, author=author, **options)
 
 
-def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
+def _refuse_transforming_loop(rule: Rule, region: ReplicationRegion) -> None:
     """Refuse a rule that changes bodies if another rule copies them back.
 
     If the region does not answer now, `GET /api/topology/` warns later.
     """
-    edges = topology.ask_rules(region_routes.destination_of(region)) or []
-    if problem := lossy_ring(topology.edge_of(rule), edges):
+    edges = topology.fetch_rules(region_routes.destination_of(region)) or []
+    if problem := transforming_loop_problem(topology.edge_of(rule), edges):
         raise ControlError(f"{problem}.")
 
 
@@ -264,7 +270,7 @@ def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
     places_ms = max(now_ms, newest["places"] + 1, hlc.physical_ms(written_hlc) + 1)
     if former is not None and wanted.selection() == former.selection():
         selects_ms = former.selects_since_ms
-    if former is not None and not may_leave(former, wanted):
+    if former is not None and not may_orphan_copies(former, wanted):
         places_ms = former.places_since_ms
     return selects_ms, places_ms
 

@@ -15,9 +15,9 @@ from cluster.errors import PeerError
 from replication.log.errors import EventRefused
 from replication.regions.core.region_checks import Check, Verdict, clock_check
 from replication.regions.s3_endpoints import endpoint_connection
-from replication.regions.s3_endpoints.endpoint_client import Access, open_client
+from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
 from replication.regions.s3_endpoints.endpoint_connection import Connection
-from replication.regions.s3_endpoints.errors import ignoring, translated
+from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from replication.regions.s3_endpoints.feature_detection import (
     CANARY,
     CANARY_KEY,
@@ -36,7 +36,7 @@ TEST_SECONDS = 60.0
 NOT_TRIED = "not tried: the checks before it took too long"
 
 
-class Checks(FeatureTests):
+class BucketChecks(FeatureTests):
     """The checks of one bucket at one endpoint. They store the capabilities that they detect.
 
     No check starts after `deadline`, in monotonic seconds. Only the first bucket is tested with
@@ -80,11 +80,11 @@ class Checks(FeatureTests):
         return self.checks
 
     def _find_bucket(self) -> str:
-        if endpoint_connection.exists(self._connection, self._bucket):
+        if endpoint_connection.bucket_exists(self._connection, self._bucket):
             return f"{self._bucket} is there"
         if not self._connection.creates_buckets:
             raise CheckFailed(f"{self._bucket} is missing and may not be created")
-        location = endpoint_connection.make(self._connection, self._bucket)
+        location = endpoint_connection._create_in_accepted_location(self._connection, self._bucket)
         self._has_made_bucket = True
         return f"{self._bucket} can be created" + (f" in {location}" if location else "")
 
@@ -93,14 +93,14 @@ class Checks(FeatureTests):
         name: str,
         title: str,
         action: Callable[[], str | None],
-        otherwise: "Otherwise",
+        otherwise: "FailureAdvice",
         outcome: str = "",
     ) -> bool:
         verdict, meaning, advice = otherwise
         found = NOT_TRIED
         if clock.monotonic() < self._deadline:
             try:
-                with translated(self._connection.address):
+                with translate_errors(self._connection.address):
                     found, verdict, meaning, advice = action() or outcome, Verdict.OK, "", ""
             except (PeerError, EventRefused) as error:
                 found = error.message
@@ -192,48 +192,48 @@ class Checks(FeatureTests):
 
 
 # The verdict, its meaning and the advice when a check fails.
-Otherwise = tuple[Verdict, str, str]
-NEEDED: Otherwise = (
+FailureAdvice = tuple[Verdict, str, str]
+NEEDED: FailureAdvice = (
     Verdict.FAILED,
     "Nothing can be replicated there.",
     "Give the access key permission to read and write objects in this bucket.",
 )
-NO_BUCKET: Otherwise = (
+NO_BUCKET: FailureAdvice = (
     Verdict.FAILED,
     "Changes for this bucket are set aside until the bucket exists.",
     "Create the bucket there, or allow rs3gw to create buckets in that region.",
 )
-NO_TAGS: Otherwise = (
+NO_TAGS: FailureAdvice = (
     Verdict.WARNING,
     "Objects arrive without their tags.",
     "Do not let lifecycle rules or policies there depend on tags.",
 )
-NO_PARTS: Otherwise = (
+NO_PARTS: FailureAdvice = (
     Verdict.FAILED,
     "Objects that were uploaded in parts, and all above 64 MiB, cannot be replicated there.",
     "Allow multipart uploads: create, upload, list and complete.",
 )
-EVEN_PARTS: Otherwise = (
+EVEN_PARTS: FailureAdvice = (
     Verdict.WARNING,
     "Objects with parts of different sizes are copied in equal parts, and get a different ETag.",
     "Compare such copies by their bytes, not by their ETag.",
 )
-NO_ENCRYPTION: Otherwise = (
+NO_ENCRYPTION: FailureAdvice = (
     Verdict.WARNING,
     "Objects that are encrypted here are set aside, so that they are not stored unencrypted.",
     "Enable server-side encryption (SSE-S3) there, if objects are encrypted here.",
 )
-NO_VERSIONS: Otherwise = (
+NO_VERSIONS: FailureAdvice = (
     Verdict.WARNING,
     "The endpoint keeps only the newest version of each object.",
     "Turn on versioning there if older versions must survive an overwrite.",
 )
-LOCKED: Otherwise = (
+LOCKED: FailureAdvice = (
     Verdict.WARNING,
     "Deletes of versions are refused there while the lock lasts, and are set aside.",
     "Switch deletes of versions off in the rule, or remove the default retention there.",
 )
-NO_DELETES: Otherwise = (
+NO_DELETES: FailureAdvice = (
     Verdict.FAILED,
     "Objects deleted here stay at the destination, and the link stops at the first delete.",
     "Give the access key permission to delete, or switch deletes off in the rule.",
@@ -244,14 +244,14 @@ def _rate(size_bytes: int, seconds: float) -> str:
     return units.format_rate(size_bytes / max(seconds, 1e-6))
 
 
-def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
+def check_endpoint(access: EndpointConfig, bucket: str) -> tuple[Any, list[Check]]:
     """Return a client for an endpoint, or None if it is unusable, and the results of its checks."""
     title = f"Endpoint {access.endpoint}"
     try:
         client = open_client(access)
         started = clock.monotonic()
-        with translated(access.endpoint):
-            answer = _any_answer(client, bucket)
+        with translate_errors(access.endpoint):
+            answer = _probe_credentials(client, bucket)
     except (PeerError, EventRefused) as error:
         refusal = Check(
             name="endpoint",
@@ -273,7 +273,7 @@ def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
     ]
 
 
-def _any_answer(client: Any, bucket: str) -> Any:
+def _probe_credentials(client: Any, bucket: str) -> Any:
     """Return the metadata of a response that proves the credentials valid."""
     try:
         return client.head_bucket(Bucket=bucket)["ResponseMetadata"]
@@ -286,7 +286,7 @@ def _any_answer(client: Any, bucket: str) -> Any:
 
 
 def check_region(
-    accesses: Sequence[Access], names: Sequence[str], *, creates_buckets: bool
+    accesses: Sequence[EndpointConfig], names: Sequence[str], *, creates_buckets: bool
 ) -> list[Check]:
     """Check each endpoint of a region, and each named bucket with test objects."""
     checks: list[Check] = []
@@ -305,5 +305,5 @@ def check_region(
     deadline = clock.monotonic() + TEST_SECONDS
     if usable is not None:
         for bucket in names:
-            checks += Checks(usable, bucket, deadline, is_first=bucket == names[0]).run()
+            checks += BucketChecks(usable, bucket, deadline, is_first=bucket == names[0]).run()
     return checks

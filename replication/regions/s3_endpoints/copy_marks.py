@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 from replication.regions.s3_endpoints.core import (
     CONTENT_NAME,
     IDENTITY_NAME,
-    Identity,
+    SourceIdentity,
     parse_identity,
     sidecar_key,
 )
@@ -32,7 +32,7 @@ SIDECAR_BYTES_MAX = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Mark:
+class CopyMark:
     """The mark of a copy.
 
     Attributes:
@@ -41,7 +41,7 @@ class Mark:
         sidecar: Key of the sidecar object; "" if the mark is in the copy's metadata.
     """
 
-    identity: Identity | None = None
+    identity: SourceIdentity | None = None
     content: Content | None = None
     sidecar: str = ""
 
@@ -56,36 +56,36 @@ def _size_of(metadata: Mapping[str, str]) -> int:
     return sum(len(f"x-amz-meta-{name}{text}".encode()) for name, text in metadata.items())
 
 
-def has_room(metadata: Mapping[str, str], mark: Mark, metadata_bytes: int) -> bool:
+def has_room(metadata: Mapping[str, str], mark: CopyMark, metadata_bytes: int) -> bool:
     return _size_of(metadata) + _size_of(mark.to_metadata()) <= metadata_bytes
 
 
-def read(remote: RemoteKey, answer: Mapping[str, Any]) -> Mark:
+def read_mark(remote: RemoteKey, answer: Mapping[str, Any]) -> CopyMark:
     """Return the mark of an object, given its HEAD response."""
     metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
     if IDENTITY_NAME in metadata or _size_of(metadata) + MARK_BYTES_MAX <= METADATA_BYTES:
         return _mark_of(metadata)
-    sidecar = sidecar_key(remote.key, tag_of(answer))
+    sidecar = sidecar_key(remote.key, etag_of(answer))
     # The sidecar may be missing, or another program may have written an object of that name.
     with ignoring(is_absent), contextlib.suppress(ValueError, AttributeError):
         body = remote.client.get_object(Bucket=remote.bucket, Key=sidecar)["Body"]
         return _mark_of(json.loads(body.read(SIDECAR_BYTES_MAX)), sidecar)
-    return Mark()
+    return CopyMark()
 
 
-def _mark_of(metadata: Mapping[str, Any], sidecar: str = "") -> Mark:
-    return Mark(
+def _mark_of(metadata: Mapping[str, Any], sidecar: str = "") -> CopyMark:
+    return CopyMark(
         identity=parse_identity(str(metadata.get(IDENTITY_NAME, ""))),
         content=parse_content(str(metadata.get(CONTENT_NAME, ""))),
         sidecar=sidecar,
     )
 
 
-def tag_of(answer: Mapping[str, Any]) -> str:
+def etag_of(answer: Mapping[str, Any]) -> str:
     return str(answer.get("ETag", "")).strip('"')
 
 
-def write_sidecar(remote: RemoteKey, etag: str, mark: Mark) -> None:
+def write_sidecar(remote: RemoteKey, etag: str, mark: CopyMark) -> None:
     remote.client.put_object(
         Bucket=remote.bucket,
         Key=sidecar_key(remote.key, etag),
@@ -94,7 +94,7 @@ def write_sidecar(remote: RemoteKey, etag: str, mark: Mark) -> None:
     )
 
 
-def remove_sidecar(remote: RemoteKey, mark: Mark) -> None:
+def remove_sidecar(remote: RemoteKey, mark: CopyMark) -> None:
     """Delete the sidecar of a deleted object; a leftover one does no harm."""
     if mark.sidecar:
         with contextlib.suppress(ClientError):

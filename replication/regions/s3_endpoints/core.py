@@ -31,7 +31,7 @@ MS_PER_SECOND = 1000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Identity:
+class SourceIdentity:
     """Identifies the source version of a copy.
 
     Attributes:
@@ -39,7 +39,7 @@ class Identity:
         content: Hash of the source's bytes.
         shape: Hash of the rule's transforms and storage class; "" for none.
         rule_revision: Revision of the rule that sent it; for information only.
-        place: The copy's `place_of`. Servers copy metadata along with an object, so an identity
+        place: The copy's `location_hash`. Servers copy metadata with an object, so an identity
             alone does not prove that this region wrote the object that carries it.
     """
 
@@ -62,16 +62,16 @@ class Identity:
         """Return the total order of writes."""
         return (self.hlc, self.actor, self.seq)
 
-    def is_same_copy(self, other: "Identity | None") -> bool:
+    def is_same_copy(self, other: "SourceIdentity | None") -> bool:
         """Return whether both are the same version with the same transforms."""
-        return other is not None and _copy_of(self) == _copy_of(other)
+        return other is not None and _copy_key(self) == _copy_key(other)
 
 
-def _copy_of(identity: Identity) -> tuple[object, ...]:
+def _copy_key(identity: SourceIdentity) -> tuple[object, ...]:
     return (identity.actor, identity.seq, identity.content, identity.shape)
 
 
-def place_of(incarnation: str, key: str) -> str:
+def location_hash(incarnation: str, key: str) -> str:
     """Return a short hash of a key and its bucket's incarnation at the destination."""
     text = f"{incarnation}/{key}".encode(errors="surrogatepass")
     return hashlib.sha256(text).hexdigest()[:16]
@@ -83,8 +83,8 @@ def sidecar_key(key: str, etag: str) -> str:
     return f"rs3gw-source/{hashlib.sha256(text).hexdigest()}"
 
 
-def parse_identity(text: str) -> Identity | None:
-    """Return what `Identity.to_text` wrote, None for any other text."""
+def parse_identity(text: str) -> SourceIdentity | None:
+    """Return what `SourceIdentity.to_text` wrote, None for any other text."""
     fields = text.split("/")
     if len(fields) != 8 or fields[0] != FORMAT:
         return None
@@ -92,7 +92,7 @@ def parse_identity(text: str) -> Identity | None:
     numbers = (actor, seq, fields[2], fields[6])
     if not all(re.fullmatch(r"[0-9]{1,19}", number) for number in numbers):
         return None
-    return Identity(
+    return SourceIdentity(
         actor=int(actor),
         seq=int(seq),
         hlc=int(fields[2]),
@@ -105,7 +105,7 @@ def parse_identity(text: str) -> Identity | None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Found:
+class DestinationState:
     """The object under a key at the destination.
 
     Attributes:
@@ -114,7 +114,7 @@ class Found:
         is_intact: Whether its bytes are those that were sent, as far as the destination reports.
     """
 
-    identity: Identity | None = None
+    identity: SourceIdentity | None = None
     is_known: bool = True
     is_intact: bool = True
 
@@ -131,7 +131,7 @@ class Step(StrEnum):
     ASK = "ask"
 
 
-def next_step(wanted: Identity | None, found: Found | None) -> Step:
+def next_step(wanted: SourceIdentity | None, found: DestinationState | None) -> Step:
     """Return the action for a key.
 
     Args:
@@ -161,7 +161,7 @@ class Piece:
     md5: str = ""
 
 
-def pieces_of(
+def plan_parts(
     size_bytes: int, parts: tuple[PartInfo, ...], *, may_be_uneven: bool = True
 ) -> tuple[Piece, ...]:
     """Return the parts in which a body is uploaded; none if it is sent in one request.
@@ -191,7 +191,7 @@ def _are_even(sizes: Sequence[int]) -> bool:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Listed:
+class ListedObject:
     """An object in a listing: `etag` without quotes, `modified_ms` by the endpoint's clock."""
 
     etag: str
@@ -199,7 +199,9 @@ class Listed:
     modified_ms: int
 
 
-def shows_copy(listed: Listed, *, etag: str, size_bytes: int, written_ms: int) -> bool:
+def listing_proves_copy(
+    listed: ListedObject, *, etag: str, size_bytes: int, written_ms: int
+) -> bool:
     """Return whether a listing proves that an object is the untransformed copy of a version.
 
     An object older than the version may be an earlier copy with the same bytes but other headers.
@@ -208,7 +210,7 @@ def shows_copy(listed: Listed, *, etag: str, size_bytes: int, written_ms: int) -
     return is_later and (listed.etag, listed.size_bytes) == (etag, size_bytes)
 
 
-def is_lacking(wanted: Identity | None, found: Found | None) -> bool:
+def is_out_of_date(wanted: SourceIdentity | None, found: DestinationState | None) -> bool:
     """Return whether a key at the destination is out of date, with the arguments of `next_step`.
 
     A copy that an earlier revision of the rule transformed differently counts as up to date.
@@ -218,8 +220,10 @@ def is_lacking(wanted: Identity | None, found: Found | None) -> bool:
     return next_step(wanted, found) in {Step.COPY, Step.DELETE}
 
 
-def own_item(incarnation: str, key: str, identity: Identity | None) -> Item | None:
+def item_if_written_here(
+    incarnation: str, key: str, identity: SourceIdentity | None
+) -> Item | None:
     """Return the item that this region wrote at a key there, None if somebody else wrote it."""
-    if identity is None or identity.place != place_of(incarnation, key):
+    if identity is None or identity.place != location_hash(incarnation, key):
         return None
     return Item(key, identity.version_id, identity.actor, identity.seq, "live")

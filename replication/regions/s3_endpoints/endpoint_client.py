@@ -13,7 +13,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.log.sending import throttling
 from replication.regions import addresses
-from replication.regions.s3_endpoints.errors import ignoring, translated
+from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from rs3gw.common.database import wait_for_sync
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import is_absent
@@ -25,7 +25,7 @@ CLIENTS_MAX = 32
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Access:
+class EndpointConfig:
     """One endpoint and how to connect to it.
 
     Attributes:
@@ -43,7 +43,7 @@ class Access:
     attempts: int = ATTEMPTS
 
 
-def open_client(access: Access) -> Any:
+def open_client(access: EndpointConfig) -> Any:
     """Return a boto3 client for an endpoint.
 
     Raises:
@@ -51,13 +51,13 @@ def open_client(access: Access) -> Any:
         DestinationRefused: Its address is forbidden.
     """
     url = urlsplit(access.endpoint)
-    addresses.allowed(url.hostname or "", url.port or 443, called=access.endpoint)
-    with translated(access.endpoint):
+    addresses.resolve_allowed(url.hostname or "", url.port or 443, called=access.endpoint)
+    with translate_errors(access.endpoint):
         return _client(access)
 
 
 @lru_cache(maxsize=CLIENTS_MAX)
-def _client(access: Access) -> Any:
+def _client(access: EndpointConfig) -> Any:
     timeout_seconds = settings.RS3GW_S3_REGION_TIMEOUT_SECONDS
     options = ClientOptions(
         url=access.endpoint,
@@ -86,7 +86,7 @@ def _error_for(refusal: Refusal, message: str) -> PeerError:
     return DestinationRefused(message, Outcome.CONFIG_ERROR if is_address else Outcome.FAILED)
 
 
-def first_that_answers(accesses: Sequence[Access], bucket: str) -> tuple[Access, Any]:
+def first_reachable(accesses: Sequence[EndpointConfig], bucket: str) -> tuple[EndpointConfig, Any]:
     """Return the first usable endpoint and its client, or raise the last one's `PeerError`."""
     failure: PeerError = PeerUnreachable("The region has no endpoint.")
     for access in accesses:
@@ -107,5 +107,5 @@ def ping(client: Any, address: str, bucket: str) -> None:
     Raises:
         PeerError: The endpoint does not answer, or refuses this node. A missing bucket is fine.
     """
-    with translated(address), ignoring(is_absent):
+    with translate_errors(address), ignoring(is_absent):
         client.head_bucket(Bucket=bucket)

@@ -15,7 +15,7 @@ from replication.log.errors import DestinationRefused, EventRefused
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core.shares import Share
-from replication.regions.s3_endpoints.endpoint_client import Access, first_that_answers
+from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, first_reachable
 from replication.regions.s3_endpoints.errors import headers_of, ignoring, is_bucket_missing
 from replication.regions.s3_endpoints.feature_detection import KnownCapabilities
 from rs3gw.common.errors import Rs3gwError
@@ -24,9 +24,9 @@ from rs3gw.storage.models import Bucket
 
 T = TypeVar("T")
 DEFAULT_REGION = "us-east-1"
-OURS_CODES = frozenset({"BucketAlreadyOwnedByYou", "BucketAlreadyExists"})
+BUCKET_EXISTS_CODES = frozenset({"BucketAlreadyOwnedByYou", "BucketAlreadyExists"})
 LOCATION_CODES = frozenset({"IllegalLocationConstraintException", "InvalidLocationConstraint"})
-BUCKETS_ASKED = 3
+BUCKETS_SAMPLED = 3
 # As in s3.eu-central-2.wasabisys.com or s3-eu-west-1.amazonaws.com.
 _REGION_IN_HOST = re.compile(r"\bs3[.-]([a-z]{2}-[a-z]+-\d{1,3})\.")
 
@@ -36,7 +36,7 @@ class Connection:
     """A connection to an S3 region; `is_shared` if nodes of another region send there too."""
 
     region: str
-    access: Access
+    access: EndpointConfig
     client: Any
     features: KnownCapabilities
     creates_buckets: bool
@@ -67,11 +67,13 @@ class RemoteKey:
         return {"Bucket": self.bucket, "Key": self.key}
 
 
-def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> list[Access]:
+def endpoint_configs(
+    region: ReplicationRegion, *, timeout_seconds: float = 0.0
+) -> list[EndpointConfig]:
     """Return the settings of each endpoint; raise `SealError` if the keys cannot be decrypted."""
     access_key, secret_key = region_rows.credentials_of(region)
     return [
-        Access(
+        EndpointConfig(
             endpoint=endpoint,
             signing_region=region.signing_region or DEFAULT_REGION,
             addressing=region.addressing,
@@ -86,10 +88,10 @@ def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> l
 def connect(region: ReplicationRegion, bucket: str) -> Connection:
     """Connect to the first endpoint of a region that answers, or raise `PeerError`."""
     try:
-        accesses = accesses_of(region)
+        accesses = endpoint_configs(region)
     except Rs3gwError as error:
         raise DestinationRefused(error.message, Outcome.CONFIG_ERROR) from None
-    access, client = first_that_answers(accesses, bucket)
+    access, client = first_reachable(accesses, bucket)
     return Connection(
         region=region.name,
         access=access,
@@ -100,7 +102,7 @@ def connect(region: ReplicationRegion, bucket: str) -> Connection:
     )
 
 
-def exists(connection: Connection, name: str) -> bool:
+def bucket_exists(connection: Connection, name: str) -> bool:
     """Return whether a bucket exists; this needs fewer permissions than creating it again."""
     with ignoring(is_absent):
         connection.client.head_bucket(Bucket=name)
@@ -108,7 +110,7 @@ def exists(connection: Connection, name: str) -> bool:
     return False
 
 
-def or_create(remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
+def run_with_bucket_creation(remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
     """Run `attempt`; if the remote bucket is missing, create it and try again.
 
     Raises:
@@ -122,13 +124,13 @@ def or_create(remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
             "rs3gw to create buckets in that region, then retry.",
             Cause.NO_BUCKET,
         )
-    create(remote.connection, remote.bucket, source)
+    create_bucket(remote.connection, remote.bucket, source)
     return attempt()
 
 
-def create(connection: Connection, name: str, source: Bucket) -> None:
+def create_bucket(connection: Connection, name: str, source: Bucket) -> None:
     """Create a remote bucket, with versioning if its source has that."""
-    make(connection, name)
+    _create_in_accepted_location(connection, name)
     if source.versioning == "Enabled":
         # An endpoint without versioning still accepts objects; the connection test warns about it.
         with contextlib.suppress(ClientError):
@@ -137,7 +139,7 @@ def create(connection: Connection, name: str, source: Bucket) -> None:
             )
 
 
-def make(connection: Connection, name: str) -> str:
+def _create_in_accepted_location(connection: Connection, name: str) -> str:
     """Create a bucket in a location that the endpoint accepts; return that, "" for none.
 
     Raises:
@@ -152,7 +154,7 @@ def make(connection: Connection, name: str) -> str:
         try:
             connection.client.create_bucket(Bucket=name, **(wanted if location else {}))
         except ClientError as error:
-            if code_of(error) in OURS_CODES:
+            if code_of(error) in BUCKET_EXISTS_CODES:
                 return location
             if code_of(error) not in LOCATION_CODES:
                 raise
@@ -183,7 +185,7 @@ def _suggested_locations(connection: Connection, error: ClientError) -> list[str
     in_header = headers_of(error).get("x-amz-bucket-region", "")
     suggested = [in_header, error.response["Error"].get("Region", "")]
     with contextlib.suppress(ClientError):
-        for bucket in connection.client.list_buckets().get("Buckets", [])[:BUCKETS_ASKED]:
+        for bucket in connection.client.list_buckets().get("Buckets", [])[:BUCKETS_SAMPLED]:
             answer = connection.client.get_bucket_location(Bucket=bucket["Name"])
             suggested.append(answer.get("LocationConstraint") or "")
     host = urlsplit(connection.address).hostname or ""

@@ -116,7 +116,7 @@ def _retry_after(error: ClientError) -> float:
 
 
 @contextlib.contextmanager
-def translated(address: str) -> Iterator[None]:
+def translate_errors(address: str) -> Iterator[None]:
     """Translate boto3's errors into ours.
 
     Raises:
@@ -154,7 +154,7 @@ _TRANSIENT = {
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class KeyResult:
     """The result of sending one key, with the `code` of an `ItemResult`.
 
     `failure` is an error of the destination that may affect only this key.
@@ -166,28 +166,28 @@ class Result:
     failure: DestinationRefused | None = None
 
 
-class Unfinished(Exception):
+class UploadUnfinished(Exception):
     """The turn is over; uploaded parts stay, and the next turn continues."""
 
 
-def result_of(error: Exception) -> Result | None:
+def result_for_error(error: Exception) -> KeyResult | None:
     """Return the result for a key that failed; None if the error affects the whole batch."""
-    if isinstance(error, Unfinished):
-        return Result(UNFINISHED_CODE, str(error))
+    if isinstance(error, UploadUnfinished):
+        return KeyResult(UNFINISHED_CODE, str(error))
     if isinstance(error, DestinationRefused) and error.outcome is Outcome.FAILED:
         cause = Cause.NOT_STORED if isinstance(error, NotStored) else Cause.FAILED
-        return Result("retry", reason_text(cause, error.message), failure=error)
+        return KeyResult("retry", reason_text(cause, error.message), failure=error)
     if isinstance(error, PeerError | TransferInterrupted):
         return None
     for kind, cause in _TRANSIENT.items():
         if isinstance(error, kind):
-            return Result("retry", reason_text(cause, error))
+            return KeyResult("retry", reason_text(cause, error))
     if isinstance(error, EventRefused):
-        return Result("parked", reason_text(error.cause, error.message))
+        return KeyResult("parked", reason_text(error.cause, error.message))
     if isinstance(error, BodySealed | SealError):
-        return Result("parked", reason_text(Cause.SEALED))
+        return KeyResult("parked", reason_text(Cause.SEALED))
     if isinstance(error, BodyBroken):
-        return Result("parked", reason_text(Cause.BODY_BROKEN))
+        return KeyResult("parked", reason_text(Cause.BODY_BROKEN))
     # An unexpected error with one key must not stop the others.
     logger.error("a key cannot be sent", exc_info=error)
-    return Result("parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}"))
+    return KeyResult("parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}"))

@@ -132,7 +132,7 @@ class FeatureTests:
         self.found["versioning"] = False
         raise CheckFailed("the endpoint does not support versioning")
 
-    def has_opaque_tags(self, encryption: str = "") -> bool:
+    def has_opaque_etags(self, encryption: str = "") -> bool:
         """Return whether the ETags in this bucket are not MD5 sums.
 
         Some endpoints have such ETags only for multipart uploads, or for objects with this
@@ -196,17 +196,17 @@ class KnownCapabilities:
         """Store capabilities that a response has revealed."""
         self.known = endpoint_features.learn(self._endpoint, **detected)
 
-    def adapted(self, bucket: str, attempt: Callable[[], T]) -> T:
+    def retry_with_detection(self, bucket: str, attempt: Callable[[], T]) -> T:
         """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
         seen = self.known
         try:
             return attempt()
         except ClientError as error:
-            if not is_refusal(error) or not self.detect_again(bucket, seen):
+            if not is_refusal(error) or not self.redetect(bucket, seen):
                 raise
         return attempt()
 
-    def detect_again(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
+    def redetect(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
         """Detect the capabilities again; return whether they differ from `seen`."""
         target = (self._endpoint, bucket, has_parts)
         with _detection_locks[self._endpoint]:
@@ -222,14 +222,14 @@ class KnownCapabilities:
                 return False
         return self.known != seen
 
-    def has_opaque_tags(self, bucket: str, encryption: str = "") -> bool:
+    def has_opaque_etags(self, bucket: str, encryption: str = "") -> bool:
         """Return whether the ETags in a bucket are not MD5 sums; test that if it is unknown."""
         if bucket in self.known.opaque_tag_buckets:
             return True
         if (bucket, encryption) in self._has_md5_tags:
             return False
         try:
-            is_opaque = FeatureTests(self._client, bucket).has_opaque_tags(encryption)
+            is_opaque = FeatureTests(self._client, bucket).has_opaque_etags(encryption)
         except (CheckFailed, ClientError):
             return False
         if is_opaque:
@@ -242,7 +242,7 @@ class KnownCapabilities:
         """Test again whether the ETags in a bucket are MD5 sums."""
         others = tuple(name for name in self.known.opaque_tag_buckets if name != bucket)
         self.learn(opaque_tag_buckets=others)
-        self.has_opaque_tags(bucket)
+        self.has_opaque_etags(bucket)
 
     def note_opaque_tags(self, bucket: str) -> None:
         """Store that the ETags in a bucket are not MD5 sums."""

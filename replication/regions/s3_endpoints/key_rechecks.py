@@ -19,8 +19,8 @@ from replication.models import (
     UnconfirmedKey,
 )
 from replication.regions.s3_endpoints.endpoint_connection import Connection, connect
-from replication.regions.s3_endpoints.errors import result_of, translated
-from replication.regions.s3_endpoints.key_sync import Certainty, KeyUpdate, sync_key
+from replication.regions.s3_endpoints.errors import result_for_error, translate_errors
+from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, sync_key
 from replication.regions.s3_endpoints.outgoing import event_of
 from rs3gw.common import clock
 from rs3gw.storage import selectors
@@ -47,7 +47,7 @@ def schedule_recheck(region: str, bucket: str, key: str, *, is_optional: bool = 
     )
 
 
-def _postpone(row: UnconfirmedKey) -> bool:
+def _schedule_next_attempt(row: UnconfirmedKey) -> bool:
     """Schedule the next recheck; return False after the last one.
 
     The last wait is more than five hours. A version that is still unknown by then was lost with its
@@ -62,13 +62,13 @@ def _postpone(row: UnconfirmedKey) -> bool:
     return True
 
 
-def _pause(row: UnconfirmedKey) -> None:
+def _delay_without_attempt(row: UnconfirmedKey) -> None:
     """Delay a recheck without counting it as an attempt."""
     row.next_look_at = clock.utcnow() + PAUSE
     row.save()
 
 
-def recheck_due() -> int:
+def recheck_due_keys() -> int:
     """Synchronise the unconfirmed keys that are due; return how many are confirmed now."""
     confirmed = 0
     for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):
@@ -94,8 +94,8 @@ def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
     confirmed = 0
     for row in rows:
         certainty = _recheck_key(connection, rules, row, deadline)
-        confirmed += certainty is Certainty.SURE
-        if certainty is Certainty.UNCLAIMED or clock.monotonic() > deadline:
+        confirmed += certainty is SyncCertainty.SURE
+        if certainty is SyncCertainty.UNCLAIMED or clock.monotonic() > deadline:
             # No majority answers now, so the other keys can wait.
             break
     return confirmed
@@ -103,32 +103,32 @@ def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
 
 def _recheck_key(
     connection: Connection, rules: Sequence[Rule], row: UnconfirmedKey, deadline: float
-) -> Certainty:
-    update = _update_of(rules, row)
+) -> SyncCertainty:
+    update = _key_update_for(rules, row)
     if update is None:
         row.delete()
-        return Certainty.SURE
+        return SyncCertainty.SURE
     try:
-        with translated(connection.address):
+        with translate_errors(connection.address):
             _, certainty = sync_key(connection, update, lambda: clock.monotonic() > deadline)
     except Exception as error:
-        result = result_of(error)
+        result = result_for_error(error)
         if result is None:
             raise
-        certainty = Certainty.OVERTAKEN
+        certainty = SyncCertainty.OVERTAKEN
         if result.code != "parked":
-            _pause(row)
+            _delay_without_attempt(row)
             return certainty
-    if certainty is Certainty.SURE:
+    if certainty is SyncCertainty.SURE:
         row.delete()
-    elif certainty is Certainty.UNCLAIMED:
-        _pause(row)
-    elif not _postpone(row):
+    elif certainty is SyncCertainty.UNCLAIMED:
+        _delay_without_attempt(row)
+    elif not _schedule_next_attempt(row):
         logger.warning("%s has a version that this region does not know; keeping it", row)
     return certainty
 
 
-def _update_of(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | None:
+def _key_update_for(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | None:
     """Return the update for an unconfirmed key; None if no rule sends it any more."""
     bucket = selectors.find_bucket(row.bucket)
     if bucket is None:

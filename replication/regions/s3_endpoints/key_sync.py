@@ -30,26 +30,32 @@ from replication.log.writes import quorum_reads
 from replication.log.writes.quorum_reads import CLAIM_SECONDS
 from replication.models import AppliedActor
 from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
-from replication.regions.s3_endpoints.copy_marks import Mark
-from replication.regions.s3_endpoints.core import Found, Identity, Step, next_step, place_of
+from replication.regions.s3_endpoints.copy_marks import CopyMark
+from replication.regions.s3_endpoints.core import (
+    DestinationState,
+    SourceIdentity,
+    Step,
+    location_hash,
+    next_step,
+)
 from replication.regions.s3_endpoints.endpoint_client import open_client
 from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
 from replication.regions.s3_endpoints.errors import (
-    Unfinished,
+    UploadUnfinished,
     ignoring,
     is_bucket_missing,
     is_unsupported,
 )
 from replication.regions.s3_endpoints.outgoing import (
-    Outgoing,
-    content_of,
+    OutgoingVersion,
     event_of,
+    expected_content,
     identity_of,
-    outgoing,
-    takes_long,
+    needs_preparation,
+    prepare_version,
 )
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
-from replication.regions.transforms.core.event_rewriting import new_key, route_of
+from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage import rows, selectors
@@ -59,7 +65,7 @@ from rs3gw.storage.core.upload_check import difference
 from rs3gw.storage.models import Bucket, ClockShard
 
 # If a claim is older than this, another node may have claimed the key.
-SURE_SECONDS = CLAIM_SECONDS / 2
+CLAIM_SAFE_SECONDS = CLAIM_SECONDS / 2
 # For older writes, regular comparisons are enough to find such conflicts.
 CONTENDED_SECONDS = 3600
 NOT_OURS = (
@@ -86,7 +92,7 @@ class KeyUpdate:
     was_deleted: bool = False
 
 
-class Certainty(Enum):
+class SyncCertainty(Enum):
     """Whether the copy is known to match the local state; if not, it is checked again later."""
 
     SURE = "sure"
@@ -100,7 +106,7 @@ class Certainty(Enum):
 
 def sync_key(
     connection: Connection, update: KeyUpdate, is_over: Callable[[], bool]
-) -> tuple[int, Certainty]:
+) -> tuple[int, SyncCertainty]:
     """Update the copy of a key to its local state; return the bytes sent and the certainty.
 
     `is_over` returns whether the time of this turn is used up.
@@ -111,7 +117,9 @@ def sync_key(
         EventRefused: An operator must act.
         ClientError: The region refused.
     """
-    remote = RemoteKey(connection, update.rule.target_bucket, new_key(update.key, update.rule))
+    remote = RemoteKey(
+        connection, update.rule.target_bucket, destination_key(update.key, update.rule)
+    )
     sent_bytes, ready = _prepare(remote, update, is_over)
     started = clock.monotonic()
     with contextlib.ExitStack() as stack:
@@ -122,15 +130,15 @@ def sync_key(
             )
         except ReadRefused:
             is_claimed = False
-        more_bytes, step = _apply(remote, update, ready)
+        more_bytes, step = _update_remote_key(remote, update, ready)
     if step is Step.WAIT:
-        certainty = Certainty.OVERTAKEN
-    elif not is_claimed or clock.monotonic() - started >= SURE_SECONDS:
-        certainty = Certainty.UNCLAIMED
+        certainty = SyncCertainty.OVERTAKEN
+    elif not is_claimed or clock.monotonic() - started >= CLAIM_SAFE_SECONDS:
+        certainty = SyncCertainty.UNCLAIMED
     elif connection.is_shared and _is_contended(update, step):
-        certainty = Certainty.CONTENDED
+        certainty = SyncCertainty.CONTENDED
     else:
-        certainty = Certainty.SURE
+        certainty = SyncCertainty.SURE
     return sent_bytes + more_bytes, certainty
 
 
@@ -144,32 +152,36 @@ def _is_contended(update: KeyUpdate, step: Step) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class _Ready:
+class _PreparedUpload:
     """A version that is ready to send; `complete` finishes its multipart upload."""
 
-    prepared: Outgoing
+    prepared: OutgoingVersion
     complete: Callable[[], None] | None = None
 
 
 def _prepare(
     remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
-) -> tuple[int, _Ready | None]:
+) -> tuple[int, _PreparedUpload | None]:
     """Do the slow work before the key is claimed: transform the body and upload parts."""
     rule, source = update.rule, update.bucket
     entry = selectors.find_entry(source, update.key)
     known = remote.features.known
-    if entry is None or not takes_long(entry, rule, known) or not _matches_rule(update, entry):
+    if (
+        entry is None
+        or not needs_preparation(entry, rule, known)
+        or not _matches_rule(update, entry)
+    ):
         return 0, None
     found, _ = _read_remote(remote, update, entry)
     if next_step(identity_of(entry, rule), found) is not Step.COPY:
         return 0, None
-    prepared = outgoing(source, entry, rule, known)
+    prepared = prepare_version(source, entry, rule, known)
     if not prepared.pieces:
-        return 0, _Ready(prepared)
-    sent_bytes, complete = endpoint_connection.or_create(
-        remote, source, lambda: resumable_uploads.put_pieces(remote, prepared, rule, is_over)
+        return 0, _PreparedUpload(prepared)
+    sent_bytes, complete = endpoint_connection.run_with_bucket_creation(
+        remote, source, lambda: resumable_uploads.upload_parts(remote, prepared, rule, is_over)
     )
-    return sent_bytes, _Ready(prepared, complete)
+    return sent_bytes, _PreparedUpload(prepared, complete)
 
 
 def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
@@ -177,29 +189,33 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     return update.rule.filter.accepts(object_properties(event_of(update.bucket, entry)))
 
 
-def _apply(remote: RemoteKey, update: KeyUpdate, ready: _Ready | None) -> tuple[int, Step]:
+def _update_remote_key(
+    remote: RemoteKey, update: KeyUpdate, ready: _PreparedUpload | None
+) -> tuple[int, Step]:
     """Update a key at the endpoint; return the bytes sent and the action taken."""
     rule = update.rule
     if rule.version_deletes:
         for version_id in update.gone_versions:
-            _drop_version(remote, version_id)
+            _delete_remote_version(remote, version_id)
     entry = selectors.find_version(update.bucket, update.key)
     found, mark = _read_remote(remote, update, entry)
-    if entry is None and not _was_here(remote, update, found):
+    if entry is None and not _was_in_this_bucket(remote, update, found):
         return 0, Step.NOTHING
     if entry is None or entry.is_delete_marker:
         is_plain = entry is not None or not update.bucket.versioning
         is_allowed = rule.delete_markers if is_plain else rule.version_deletes
         return 0, _delete(remote, found, mark) if is_allowed else Step.NOTHING
     if not _matches_rule(update, entry):
-        is_leaving = rule.on_exit is OnExit.REMOVE and _is_own(remote, update, found)
+        is_leaving = rule.on_exit is OnExit.REMOVE and _is_written_by_this_region(
+            remote, update, found
+        )
         return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
     wanted = identity_of(entry, rule)
     step = next_step(wanted, found)
     if step is not Step.COPY:
         resumable_uploads.abort(remote)
         if step is Step.NOTHING and update.has_new_tags:
-            prepared = outgoing(update.bucket, entry, rule, remote.features.known)
+            prepared = prepare_version(update.bucket, entry, rule, remote.features.known)
             _put_tags(remote, prepared.headers.tags)
         return 0, step
     if update.bucket.versioning and keeps_newer_version(wanted, found, rule):
@@ -209,7 +225,7 @@ def _apply(remote: RemoteKey, update: KeyUpdate, ready: _Ready | None) -> tuple[
     return sent_bytes, step
 
 
-def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> None:
+def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: CopyMark) -> None:
     """Delete the sidecar of the copy that was just replaced."""
     if mark.sidecar and not update.bucket.versioning:
         head = head_or_none(remote)
@@ -218,46 +234,50 @@ def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> Non
             copy_marks.remove_sidecar(remote, mark)
 
 
-def _was_here(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
+def _was_in_this_bucket(
+    remote: RemoteKey, update: KeyUpdate, found: DestinationState | None
+) -> bool:
     """Return whether a key that is gone was in this bucket, not in an earlier one of its name.
 
     The copies of an earlier bucket stay, unless its keys were deleted one by one.
     """
     is_known = update.was_deleted or bool(rows.read_siblings(update.bucket.pk, update.key))
-    return is_known or _is_own(remote, update, found)
+    return is_known or _is_written_by_this_region(remote, update, found)
 
 
-def _is_own(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
+def _is_written_by_this_region(
+    remote: RemoteKey, update: KeyUpdate, found: DestinationState | None
+) -> bool:
     """Return whether this region wrote the object to this key; CopyObject copies marks too."""
-    passage = route_of(update.rule, settings.RS3GW_REGION)
-    place = place_of(passage.incarnation(str(update.bucket.incarnation)), remote.key)
+    passage = bucket_mapping(update.rule, settings.RS3GW_REGION)
+    place = location_hash(passage.incarnation(str(update.bucket.incarnation)), remote.key)
     return found is not None and found.identity is not None and found.identity.place == place
 
 
-def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _Ready | None) -> int:
+def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUpload | None) -> int:
     rule = update.rule
     if ready is None or not ready.prepared.identity.is_same_copy(identity_of(entry, rule)):
-        if takes_long(entry, rule, remote.features.known):
-            raise Unfinished("a newer version was written meanwhile")
-        ready = _Ready(outgoing(update.bucket, entry, rule, remote.features.known))
+        if needs_preparation(entry, rule, remote.features.known):
+            raise UploadUnfinished("a newer version was written meanwhile")
+        ready = _PreparedUpload(prepare_version(update.bucket, entry, rule, remote.features.known))
     if ready.complete is not None:
         ready.complete()
         return 0
     resumable_uploads.abort(remote)
     prepared = ready.prepared
-    return endpoint_connection.or_create(
+    return endpoint_connection.run_with_bucket_creation(
         remote, update.bucket, lambda: resumable_uploads.put_whole(remote, prepared, rule)
     )
 
 
-def keeps_newer_version(wanted: Identity, found: Found | None, rule: Rule) -> bool:
+def keeps_newer_version(wanted: SourceIdentity, found: DestinationState | None, rule: Rule) -> bool:
     """Return whether the rule keeps a newer remote version that was deleted here."""
     if rule.version_deletes or found is None or found.identity is None:
         return False
     return found.identity.order_key() > wanted.order_key()
 
 
-def _delete(remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
+def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:
     """Delete this region's copy, unless a later version is there; return the action taken."""
     resumable_uploads.abort(remote)
     step = next_step(None, found)
@@ -278,12 +298,12 @@ def _delete(remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
 
 def _read_remote(
     remote: RemoteKey, update: KeyUpdate, entry: Entry | None
-) -> tuple[Found | None, Mark]:
+) -> tuple[DestinationState | None, CopyMark]:
     """Return the remote object, None if there is none, and its mark."""
     head = head_or_none(remote)
     if head is None:
-        return None, Mark()
-    return found_of(remote, update.bucket, update.key, head, entry, update.rule), head.mark
+        return None, CopyMark()
+    return destination_state(remote, update.bucket, update.key, head, entry, update.rule), head.mark
 
 
 def head_or_none(remote: RemoteKey) -> RemoteObject | None:
@@ -292,17 +312,17 @@ def head_or_none(remote: RemoteKey) -> RemoteObject | None:
     return None
 
 
-def found_of(
+def destination_state(
     remote: RemoteKey,
     bucket: Bucket,
     key: str,
     head: RemoteObject,
     entry: Entry | None,
     rule: Rule,
-) -> Found:
+) -> DestinationState:
     """Compare a remote object with this node's index."""
     identity = head.mark.identity
-    return Found(
+    return DestinationState(
         identity=identity,
         is_known=identity is None or _is_known(bucket, key, identity),
         is_intact=entry is None or _is_intact(remote, head, entry, rule),
@@ -315,16 +335,16 @@ def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) 
     written = entry.as_written()
     if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
         return True
-    sent = resumable_uploads.content_begun(remote, identity) or head.mark.content
-    sent = sent or content_of(entry, rule, identity.shape)
+    sent = resumable_uploads.unconfirmed_content(remote, identity) or head.mark.content
+    sent = sent or expected_content(entry, rule, identity.shape)
     if not difference(sent, head.content):
         return True
-    if not remote.features.has_opaque_tags(remote.bucket, head.encryption):
+    if not remote.features.has_opaque_etags(remote.bucket, head.encryption):
         return False
     return not difference(sent, replace(head.content, etag=""))
 
 
-def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
+def _is_known(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
     """Return whether this node's index has applied a version."""
     actor, seq = identity.actor, identity.seq
     siblings = rows.read_siblings(bucket.pk, key)
@@ -335,7 +355,7 @@ def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
     return AppliedActor.objects.filter(actor=actor, frontier__gte=seq).exists()
 
 
-def _drop_version(remote: RemoteKey, version_id: str) -> None:
+def _delete_remote_version(remote: RemoteKey, version_id: str) -> None:
     """Delete the copy of a version that was deleted for good here, if versions are kept there."""
     if not remote.features.known.versioning:
         return

@@ -18,27 +18,27 @@ from replication.core.rules import Rule
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original
-from replication.regions.core.copy_comparison import ATTRIBUTE, Answer, Span
-from replication.regions.s3_endpoints.copy_marks import Mark
+from replication.regions.core.copy_comparison import ATTRIBUTE, ComparisonResponse, KeyRange
+from replication.regions.s3_endpoints.copy_marks import CopyMark
 from replication.regions.s3_endpoints.core import (
     SIDECAR_KEY,
-    Identity,
-    Listed,
-    is_lacking,
-    own_item,
-    shows_copy,
+    ListedObject,
+    SourceIdentity,
+    is_out_of_date,
+    item_if_written_here,
+    listing_proves_copy,
 )
 from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
-from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translated
+from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translate_errors
 from replication.regions.s3_endpoints.key_sync import (
-    found_of,
+    destination_state,
     has_tags,
     head_or_none,
     keeps_newer_version,
 )
 from replication.regions.s3_endpoints.outgoing import event_of, identity_of
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
-from replication.regions.transforms.core.event_rewriting import body_steps, reshape
+from replication.regions.transforms.core.event_rewriting import body_steps, rewrite_event
 from rs3gw.common import hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -49,7 +49,7 @@ LISTED_MAX = 1000
 Q = TypeVar("Q")
 T = TypeVar("T")
 # Stands for an object that this node may not read.
-UNREADABLE = RemoteObject(mark=Mark(), content=Content())
+UNREADABLE = RemoteObject(mark=CopyMark(), content=Content())
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class Copy:
 class _Listing:
     """A page of objects up to the key `until`, which is "" on the last page."""
 
-    objects: Mapping[str, Listed]
+    objects: Mapping[str, ListedObject]
     until: str = ""
 
     def covers(self, key: str) -> bool:
@@ -76,7 +76,7 @@ class _Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class _Expected:
+class _ExpectedKey:
     """The expected state of a key in the copy.
 
     Attributes:
@@ -98,7 +98,7 @@ class _Expected:
         return self.newest.parcel.rule
 
     @property
-    def identity(self) -> Identity | None:
+    def identity(self) -> SourceIdentity | None:
         """The version that should be there, None if nothing should."""
         is_deleted = self.entry.is_tombstone or self.entry.is_delete_marker
         return None if is_deleted else identity_of(self.entry, self.rule)
@@ -110,14 +110,14 @@ class _Expected:
             return self.identity is None and listing.covers(self.key)
         if self.identity is None or body_steps(self.rule):
             return False
-        return shows_copy(
+        return listing_proves_copy(
             listed,
             etag=self.entry.etag,
             size_bytes=self.entry.size_bytes,
             written_ms=hlc.physical_ms(self.entry.hlc),
         )
 
-    def items_to_send(self, there: Identity | None) -> set[Item]:
+    def items_to_send(self, there: SourceIdentity | None) -> set[Item]:
         """Return what to send, given the remote object: the newest state, and its delete."""
         version_id = NULL_VERSION if there is None else there.version_id
         deletes = {
@@ -131,17 +131,17 @@ class _Expected:
         """Return the change of its tags since it was written, None when there was none."""
         for original in self.originals:
             is_tagging = original.parcel.event.kind == EventKind.PUT_OBJECT_TAGGING
-            if is_tagging and _is_about(original, self.entry):
+            if is_tagging and _is_same_write(original, self.entry):
                 return original.item
         return None
 
 
-def _is_about(original: Original, entry: Entry) -> bool:
+def _is_same_write(original: Original, entry: Entry) -> bool:
     written = entry.as_written()
     return (original.item.actor, original.item.seq) == (written.actor, written.seq)
 
 
-def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
+def compare(copy: Copy, span: KeyRange, originals: Sequence[Original]) -> ComparisonResponse:
     """Return the items that a copy lacks, and its other objects that this region wrote.
 
     Raises:
@@ -151,13 +151,13 @@ def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
     if not span.has_same_keys:
         # Renamed keys cannot be traced back to keys here, so only the named ones are compared.
         first = min((original.item.key for original in originals), default="")
-        lacking, _ = _compare_named(copy, _list(copy, first[:-1]), originals)
-        return Answer(lacking=frozenset(lacking))
+        lacking, _ = _compare_expected(copy, _list(copy, first[:-1]), originals)
+        return ComparisonResponse(lacking=frozenset(lacking))
     listing = _list(copy, span.after)
     until = "" if span.until and listing.covers(span.until) else listing.until
     end = until or span.until
     named = [original for original in originals if not end or original.item.key <= end]
-    lacking, others = _compare_named(copy, listing, named)
+    lacking, others = _compare_expected(copy, listing, named)
     keys = {original.item.key for original in named}
     unnamed = [
         key
@@ -165,21 +165,21 @@ def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
         if key not in keys and (not end or key <= end) and not SIDECAR_KEY.fullmatch(key)
     ]
     for key, head in _head_all(copy, unnamed).items():
-        if item := own_item(copy.incarnation, key, head.mark.identity):
+        if item := item_if_written_here(copy.incarnation, key, head.mark.identity):
             others.append(item)
-    return Answer(until=until, lacking=frozenset(lacking), others=tuple(others))
+    return ComparisonResponse(until=until, lacking=frozenset(lacking), others=tuple(others))
 
 
 def _list(copy: Copy, after: str) -> _Listing:
     """Return the objects that follow a key, at most `LISTED_MAX`."""
     start = {"StartAfter": after} if after else {}
     page = {}
-    with translated(copy.connection.address), ignoring(is_bucket_missing):
+    with translate_errors(copy.connection.address), ignoring(is_bucket_missing):
         page = copy.connection.client.list_objects_v2(
             Bucket=copy.bucket, MaxKeys=LISTED_MAX, **start
         )
     objects = {
-        str(row["Key"]): Listed(
+        str(row["Key"]): ListedObject(
             etag=str(row.get("ETag", "")).strip('"'),
             size_bytes=int(row["Size"]),
             modified_ms=int(row["LastModified"].timestamp() * 1000),
@@ -197,14 +197,14 @@ def _list(copy: Copy, after: str) -> _Listing:
     return _Listing(objects, until=keys[-1])
 
 
-def _compare_named(
+def _compare_expected(
     copy: Copy, listing: _Listing, originals: Sequence[Original]
 ) -> tuple[set[Item], list[Item]]:
     """Return which originals are missing, and the older versions that the copy has instead."""
     source = selectors.find_bucket(originals[0].parcel.event.bucket) if originals else None
     if source is None:
         return set(), []
-    expected = list(_expected(source, originals))
+    expected = list(_expected_keys(source, originals))
     unclear = [one for one in expected if not one.is_confirmed_by(listing)]
     keys = [one.key for one in unclear if one.key in listing.objects or not listing.covers(one.key)]
     heads = _head_all(copy, keys)
@@ -218,34 +218,36 @@ def _compare_named(
         if there is not None:
             older.append(Item(one.key, one.newest.item.version_id, there.actor, there.seq, "live"))
     intact = [one for one in expected if one.newest.item not in lacking]
-    return lacking | _lacking_tags(copy, source, intact), older
+    return lacking | _missing_tag_changes(copy, source, intact), older
 
 
-def _expected(source: Bucket, originals: Sequence[Original]) -> Iterator[_Expected]:
+def _expected_keys(source: Bucket, originals: Sequence[Original]) -> Iterator[_ExpectedKey]:
     """Yield the keys whose current version is among the originals."""
     by_key = {key: list(group) for key, group in groupby(originals, lambda o: o.parcel.event.key)}
     newest = selectors.newest_entries(source, list(by_key))
     for key, group in by_key.items():
         entry = newest.get(key)
         for original in group:
-            if entry and original.item.kind != ATTRIBUTE and _is_about(original, entry):
-                yield _Expected(group, original, entry)
+            if entry and original.item.kind != ATTRIBUTE and _is_same_write(original, entry):
+                yield _ExpectedKey(group, original, entry)
 
 
-def _differs(copy: Copy, source: Bucket, one: _Expected, head: RemoteObject | None) -> bool:
+def _differs(copy: Copy, source: Bucket, one: _ExpectedKey, head: RemoteObject | None) -> bool:
     """Return whether sending a key would change the remote object, which may be None."""
     found = None
     if head is not None:
-        found = found_of(copy.at(one.key), source, one.entry.key, head, one.entry, one.rule)
+        found = destination_state(
+            copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
+        )
     wanted = one.identity
     if wanted is not None and source.versioning and keeps_newer_version(wanted, found, one.rule):
         return False
-    return is_lacking(wanted, found)
+    return is_out_of_date(wanted, found)
 
 
 def _head(copy: Copy, key: str) -> RemoteObject | None:
     try:
-        with translated(copy.connection.address):
+        with translate_errors(copy.connection.address):
             return head_or_none(copy.at(key))
     except EventRefused:
         return UNREADABLE
@@ -261,7 +263,7 @@ def _head_all(copy: Copy, keys: Sequence[str]) -> dict[str, RemoteObject]:
     return {key: head for key, head in zip(keys, heads, strict=True) if head is not None}
 
 
-def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Expected]) -> set[Item]:
+def _missing_tag_changes(copy: Copy, source: Bucket, intact: Sequence[_ExpectedKey]) -> set[Item]:
     """Return the tag changes that have not arrived; listings do not include tags."""
     if not copy.connection.features.known.tags:
         return set()
@@ -270,12 +272,14 @@ def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Expected]) -> se
         change = one.new_tags()
         entry = selectors.find_entry(source, one.entry.key) if change is not None else None
         if change is not None and entry is not None:
-            event = reshape(event_of(source, entry), one.rule, own_region=settings.RS3GW_REGION)
+            event = rewrite_event(
+                event_of(source, entry), one.rule, own_region=settings.RS3GW_REGION
+            )
             asked.append((one.key, change, event.payload.get("tags", {})))
 
     def is_there(question: tuple[str, Item, Mapping[str, str]]) -> bool:
         key, _, tags = question
-        with translated(copy.connection.address):
+        with translate_errors(copy.connection.address):
             return has_tags(copy.at(key), tags)
 
     answers = _in_parallel(is_there, asked)

@@ -14,9 +14,9 @@ from replication.core.rules import Rule
 from replication.log import entries
 from replication.log.bodies import open_body
 from replication.log.errors import EventRefused
-from replication.regions.s3_endpoints.core import Identity, Piece, pieces_of, place_of
+from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
 from replication.regions.transforms import body_transforms
-from replication.regions.transforms.core.event_rewriting import body_steps, route_of
+from replication.regions.transforms.core.event_rewriting import body_steps, bucket_mapping
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
@@ -27,7 +27,7 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Outgoing:
+class OutgoingVersion:
     """A version after the rule's transforms.
 
     Attributes:
@@ -37,7 +37,7 @@ class Outgoing:
         is_unchanged: Whether the copy gets the size and ETag of the local version.
     """
 
-    identity: Identity
+    identity: SourceIdentity
     entry: Entry
     pieces: tuple[Piece, ...]
     is_unchanged: bool = True
@@ -66,7 +66,9 @@ class Outgoing:
         return open_body(self.entry, start, length)
 
 
-def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> Outgoing:
+def prepare_version(
+    bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities
+) -> OutgoingVersion:
     """Return a version as a rule sends it. This runs the rule's transforms on its body.
 
     Raises:
@@ -74,7 +76,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         BodyMissing: No reachable node has its bytes.
     """
     try:
-        shaped = body_transforms.transformed(event_of(bucket, entry), rule)
+        shaped = body_transforms.transform_event(event_of(bucket, entry), rule)
     except Rs3gwError as error:
         if error.retryable:
             raise
@@ -84,12 +86,12 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         logger.exception("%s/%s cannot be transformed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
     copy = entries.entry_from_event(shaped, bucket)
-    incarnation = route_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
-    return Outgoing(
-        identity=replace(identity_of(entry, rule), place=place_of(incarnation, copy.key)),
+    incarnation = bucket_mapping(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
+    return OutgoingVersion(
+        identity=replace(identity_of(entry, rule), place=location_hash(incarnation, copy.key)),
         entry=copy,
-        pieces=pieces_of(copy.size_bytes, copy.parts, may_be_uneven=known.uneven_parts),
-        is_unchanged=not body_steps(rule) and has_own_tag(entry),
+        pieces=plan_parts(copy.size_bytes, copy.parts, may_be_uneven=known.uneven_parts),
+        is_unchanged=not body_steps(rule) and has_local_etag(entry),
     )
 
 
@@ -102,7 +104,7 @@ def _sha256_of(entry: Entry) -> str:
     return "" if entry.parts or entry.headers.encryption else entry.sha256
 
 
-def has_own_tag(entry: Entry) -> bool:
+def has_local_etag(entry: Entry) -> bool:
     """Return whether a version's ETag was computed here from its bytes.
 
     An import keeps the source's ETag, which need not be an MD5. That of a multipart object is
@@ -112,41 +114,41 @@ def has_own_tag(entry: Entry) -> bool:
     return not imported or (bool(entry.parts) and MODIFIED_MS not in imported)
 
 
-def takes_long(entry: Entry, rule: Rule, known: Capabilities) -> bool:
+def needs_preparation(entry: Entry, rule: Rule, known: Capabilities) -> bool:
     """Return whether a version must be prepared before its key is claimed."""
-    pieces = pieces_of(entry.size_bytes, entry.parts, may_be_uneven=known.uneven_parts)
+    pieces = plan_parts(entry.size_bytes, entry.parts, may_be_uneven=known.uneven_parts)
     return bool(body_steps(rule) or pieces)
 
 
-def content_of(entry: Entry, rule: Rule, shape: str) -> Content:
+def expected_content(entry: Entry, rule: Rule, shape: str) -> Content:
     """Return the size and hashes of a copy, as far as the local version determines them."""
-    is_unchanged = not shape or (shape == _shape_of(rule) and not body_steps(rule))
+    is_unchanged = not shape or (shape == _transforms_hash(rule) and not body_steps(rule))
     if not is_unchanged:
         return Content()
     return Content(
-        etag=entry.etag if has_own_tag(entry) else "",
+        etag=entry.etag if has_local_etag(entry) else "",
         size_bytes=entry.size_bytes,
         sha256=_sha256_of(entry),
     )
 
 
-def identity_of(entry: Entry, rule: Rule) -> Identity:
+def identity_of(entry: Entry, rule: Rule) -> SourceIdentity:
     """Return the identity of the copy that a rule makes of a version."""
     entry = entry.as_written()
     bodies = [sha256 for sha256, _ in entry.contents()]
     joined = hashlib.sha256("".join(bodies).encode()).hexdigest()
-    return Identity(
+    return SourceIdentity(
         actor=entry.actor,
         seq=entry.seq,
         hlc=entry.hlc,
         version_id=entry.version_id,
         content=joined if entry.parts or not bodies else bodies[0],
-        shape=_shape_of(rule),
+        shape=_transforms_hash(rule),
         rule_revision=rule.revision,
     )
 
 
-def _shape_of(rule: Rule) -> str:
+def _transforms_hash(rule: Rule) -> str:
     """Return a short hash of a rule's transforms and storage class; "" if it has none."""
     changes = [rule.storage_class, [dict(step) for step in rule.transforms]]
     if not any(changes):

@@ -22,12 +22,12 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, NotStored
 from replication.models import ForeignPart, ForeignUpload
 from replication.regions.s3_endpoints import copy_marks
-from replication.regions.s3_endpoints.copy_marks import Mark, tag_of
-from replication.regions.s3_endpoints.core import Identity, Piece, parse_identity
+from replication.regions.s3_endpoints.copy_marks import CopyMark, etag_of
+from replication.regions.s3_endpoints.core import Piece, SourceIdentity, parse_identity
 from replication.regions.s3_endpoints.endpoint_connection import RemoteKey
-from replication.regions.s3_endpoints.errors import Unfinished, is_refusal
+from replication.regions.s3_endpoints.errors import UploadUnfinished, is_refusal
 from replication.regions.s3_endpoints.feature_detection import PLAIN_ENCRYPTION
-from replication.regions.s3_endpoints.outgoing import Outgoing
+from replication.regions.s3_endpoints.outgoing import OutgoingVersion
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
 from rs3gw.common.s3_client.error_responses import is_upload_missing
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
@@ -54,7 +54,7 @@ _HEADERS = {
 class RemoteObject:
     """A remote object as HeadObject describes it; `encryption` is "" for none."""
 
-    mark: Mark
+    mark: CopyMark
     content: Content
     encryption: str = ""
 
@@ -65,7 +65,7 @@ def head(remote: RemoteKey, version_id: str = "") -> RemoteObject:
     if _needs_sha256(remote):
         extra["ChecksumMode"] = "ENABLED"
     answer = remote.client.head_object(**remote.named(), **extra)
-    mark = copy_marks.read(remote, answer)
+    mark = copy_marks.read_mark(remote, answer)
     encryption = str(answer.get("ServerSideEncryption", ""))
     return RemoteObject(mark=mark, content=_reported_content(remote, answer), encryption=encryption)
 
@@ -75,9 +75,9 @@ def _reported_content(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
     is_plain = answer.get("ServerSideEncryption") in PLAIN_ENCRYPTIONS
     has_tag = is_plain and remote.bucket not in remote.features.known.opaque_tag_buckets
     return Content(
-        etag=tag_of(answer).lower() if has_tag else "",
+        etag=etag_of(answer).lower() if has_tag else "",
         size_bytes=answer.get("ContentLength"),
-        sha256=_hex(str(answer.get("ChecksumSHA256", ""))),
+        sha256=_checksum_to_hex(str(answer.get("ChecksumSHA256", ""))),
     )
 
 
@@ -87,7 +87,7 @@ def _needs_sha256(remote: RemoteKey) -> bool:
     return known.sha256 and remote.bucket in known.opaque_tag_buckets
 
 
-def _confirm(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
+def _confirm_stored(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
     """Raise `NotStored` unless the response, or else a HEAD request, matches what was sent."""
     if not is_proved(sent, _check_content(remote, sent, answer)):
         _check_content(remote, sent, remote.client.head_object(**remote.named()))
@@ -100,7 +100,7 @@ def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) 
         remote.features.note_opaque_tags(remote.bucket)
     reported = _reported_content(remote, answer)
     problem = difference(sent, reported)
-    if problem and reported.etag and remote.features.has_opaque_tags(remote.bucket, encryption):
+    if problem and reported.etag and remote.features.has_opaque_etags(remote.bucket, encryption):
         reported = _reported_content(remote, answer)
         problem = difference(sent, reported)
     if problem:
@@ -108,7 +108,9 @@ def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) 
     return reported
 
 
-def _arguments_of(remote: RemoteKey, prepared: Outgoing, rule: Rule, mark: Mark) -> dict[str, Any]:
+def _put_arguments(
+    remote: RemoteKey, prepared: OutgoingVersion, rule: Rule, mark: CopyMark
+) -> dict[str, Any]:
     """Return the boto3 arguments for an object's headers, tags and metadata."""
     headers = prepared.headers
     texts = {name: getattr(headers, field) for field, name in _HEADERS.items()}
@@ -126,17 +128,17 @@ def _arguments_of(remote: RemoteKey, prepared: Outgoing, rule: Rule, mark: Mark)
     return arguments | {"Metadata": {**_user_metadata(prepared), **marks}}
 
 
-def _user_metadata(prepared: Outgoing) -> dict[str, str]:
+def _user_metadata(prepared: OutgoingVersion) -> dict[str, str]:
     return {name: _as_ascii(text) for name, text in prepared.headers.metadata.items()}
 
 
-def _has_room(remote: RemoteKey, prepared: Outgoing, mark: Mark) -> bool:
+def _has_room(remote: RemoteKey, prepared: OutgoingVersion, mark: CopyMark) -> bool:
     return copy_marks.has_room(_user_metadata(prepared), mark, remote.features.known.metadata_bytes)
 
 
-def _mark_of(prepared: Outgoing, etag: str = "") -> Mark:
+def _mark_of(prepared: OutgoingVersion, etag: str = "") -> CopyMark:
     content = Content(etag=etag, size_bytes=prepared.entry.size_bytes)
-    return Mark(identity=prepared.identity, content=None if prepared.is_unchanged else content)
+    return CopyMark(identity=prepared.identity, content=None if prepared.is_unchanged else content)
 
 
 def _as_ascii(text: str) -> str:
@@ -144,8 +146,8 @@ def _as_ascii(text: str) -> str:
     return text if text.isascii() else Header(text, "utf-8").encode(linesep="", maxlinelen=10**6)
 
 
-def put_whole(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> int:
-    """Send an object in one request and return its size; raises `NotStored` as `_confirm` does."""
+def put_whole(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> int:
+    """Send an object in one request and return its size; raises `NotStored` on a mismatch."""
     size_bytes = prepared.entry.size_bytes
     md5 = prepared.md5 or md5_of(_body(prepared, 0, size_bytes))
     mark = _mark_of(prepared, md5)
@@ -154,31 +156,31 @@ def put_whole(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> int:
     def send() -> Any:
         return remote.client.put_object(
             **remote.named(),
-            **_arguments_of(remote, prepared, rule, mark),
+            **_put_arguments(remote, prepared, rule, mark),
             **checksum_argument(md5, sha256 if remote.features.known.sha256 else ""),
             Body=_body(prepared, 0, size_bytes),
             ContentLength=size_bytes,
         )
 
-    answer = remote.features.adapted(remote.bucket, send)
-    _confirm(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
+    answer = remote.features.retry_with_detection(remote.bucket, send)
+    _confirm_stored(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
     _write_sidecar(remote, prepared, mark, answer)
     return size_bytes
 
 
 def _write_sidecar(
-    remote: RemoteKey, prepared: Outgoing, mark: Mark, answer: Mapping[str, Any]
+    remote: RemoteKey, prepared: OutgoingVersion, mark: CopyMark, answer: Mapping[str, Any]
 ) -> None:
     if not _has_room(remote, prepared, mark):
-        copy_marks.write_sidecar(remote, tag_of(answer), mark)
+        copy_marks.write_sidecar(remote, etag_of(answer), mark)
 
 
-def _body(prepared: Outgoing, start: int, size_bytes: int) -> RangeReader | bytes:
+def _body(prepared: OutgoingVersion, start: int, size_bytes: int) -> RangeReader | bytes:
     reader = RangeReader(prepared.open, start, size_bytes)
     return reader.read() if size_bytes <= WHOLE_BYTES_MAX else reader.prime()
 
 
-def _hex(base64_text: str) -> str:
+def _checksum_to_hex(base64_text: str) -> str:
     """Return a checksum in hex; "" for a multipart checksum, which is no hash of the bytes."""
     try:
         return base64.b64decode(base64_text, validate=True).hex()
@@ -186,8 +188,8 @@ def _hex(base64_text: str) -> str:
         return ""
 
 
-def put_pieces(
-    remote: RemoteKey, prepared: Outgoing, rule: Rule, is_over: Callable[[], bool]
+def upload_parts(
+    remote: RemoteKey, prepared: OutgoingVersion, rule: Rule, is_over: Callable[[], bool]
 ) -> tuple[int, Callable[[], None]]:
     """Upload the missing parts; return the bytes sent, and a function that completes the upload.
 
@@ -195,8 +197,8 @@ def put_pieces(
         Unfinished: `is_over()` was true after a part, and others are left.
         NotStored: The endpoint stored other bytes for a part.
     """
-    resumed = _resume(remote, prepared)
-    upload, listed = resumed or (_begin(remote, prepared, rule), {})
+    resumed = _resume_upload(remote, prepared)
+    upload, listed = resumed or (_begin_upload(remote, prepared, rule), {})
     parts = {part.number: part for part in upload.parts.all()}
     sent_bytes, is_first = 0, True
     for piece in prepared.pieces:
@@ -204,18 +206,18 @@ def put_pieces(
         if tag and number in parts and parts[number].etag.strip('"') == tag:
             continue
         if not is_first and is_over():
-            raise Unfinished(f"{len(parts)} of {len(prepared.pieces)} parts are uploaded")
+            raise UploadUnfinished(f"{len(parts)} of {len(prepared.pieces)} parts are uploaded")
         is_first = False
         part = None if upload.has_sha256 else _recover_part(prepared, upload, piece, tag)
         if part is None:
-            part = _put_piece(remote, prepared, upload, piece)
+            part = _upload_part(remote, prepared, upload, piece)
             sent_bytes += piece.size_bytes
         parts[number] = part
-    return sent_bytes, lambda: _complete(remote, prepared, upload, parts)
+    return sent_bytes, lambda: _complete_upload(remote, prepared, upload, parts)
 
 
 def _recover_part(
-    prepared: Outgoing, upload: ForeignUpload, piece: Piece, tag: str
+    prepared: OutgoingVersion, upload: ForeignUpload, piece: Piece, tag: str
 ) -> ForeignPart | None:
     """Return a part that has arrived although its response was lost; None if that is unsure."""
     md5 = piece.md5 or md5_of(_body(prepared, piece.start, piece.size_bytes))
@@ -231,24 +233,27 @@ def _record_part(
     return part
 
 
-def _put_piece(
-    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload, piece: Piece
+def _upload_part(
+    remote: RemoteKey, prepared: OutgoingVersion, upload: ForeignUpload, piece: Piece
 ) -> ForeignPart:
     """Upload a part and record its entity tag."""
     body = _body(prepared, piece.start, piece.size_bytes)
     md5 = piece.md5 or md5_of(body)
     sha256 = sha256_of(body) if upload.has_sha256 else ""
-    answer = _at_endpoint(remote, upload).put_part(piece.number, body, md5=md5, sha256=sha256)
+    answer = _remote_upload(remote, upload).put_part(piece.number, body, md5=md5, sha256=sha256)
     _check_content(remote, Content(etag=md5, sha256=sha256), answer)
     return _record_part(upload, piece, md5, str(answer["ETag"]), sha256)
 
 
-def _at_endpoint(remote: RemoteKey, upload: ForeignUpload) -> MultipartUpload:
+def _remote_upload(remote: RemoteKey, upload: ForeignUpload) -> MultipartUpload:
     return MultipartUpload(remote.client, remote.named(), upload.upload_id)
 
 
-def _complete(
-    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload, parts: Mapping[int, ForeignPart]
+def _complete_upload(
+    remote: RemoteKey,
+    prepared: OutgoingVersion,
+    upload: ForeignUpload,
+    parts: Mapping[int, ForeignPart],
 ) -> None:
     """Complete a multipart upload.
 
@@ -264,16 +269,18 @@ def _complete(
     listed = [Part(number=part.number, etag=part.etag, sha256=part.sha256) for part in chosen]
     seen = remote.features.known
     try:
-        answer = _at_endpoint(remote, upload).complete(listed)
+        answer = _remote_upload(remote, upload).complete(listed)
     except ClientError as error:
-        if is_refusal(error) and _wants_even_parts(remote, prepared, seen):
+        if is_refusal(error) and _requires_even_parts(remote, prepared, seen):
             abort(remote)
-            raise Unfinished("the endpoint requires parts of equal size") from None
+            raise UploadUnfinished("the endpoint requires parts of equal size") from None
         raise
     if answer is None:
-        answer = _completed_before(remote, prepared, upload)
+        answer = _head_if_completed(remote, prepared, upload)
     try:
-        _confirm(remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer)
+        _confirm_stored(
+            remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer
+        )
     except NotStored:
         # Keep the upload's row: it has the expected ETag.
         upload.parts.all().delete()
@@ -282,8 +289,8 @@ def _complete(
     upload.delete()
 
 
-def _completed_before(
-    remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload
+def _head_if_completed(
+    remote: RemoteKey, prepared: OutgoingVersion, upload: ForeignUpload
 ) -> Mapping[str, Any]:
     """Return the object's description, if an upload was completed and its answer lost.
 
@@ -292,7 +299,7 @@ def _completed_before(
     """
     with contextlib.suppress(ClientError):
         answer: Mapping[str, Any] = remote.client.head_object(**remote.named())
-        identity = copy_marks.read(remote, answer).identity
+        identity = copy_marks.read_mark(remote, answer).identity
         metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
         # A sidecar is written after the object, so it may be missing.
         needs_sidecar = not _has_room(remote, prepared, _mark_of(prepared))
@@ -304,11 +311,11 @@ def _completed_before(
     raise DestinationRefused(text, Outcome.FAILED)
 
 
-def _wants_even_parts(remote: RemoteKey, prepared: Outgoing, seen: Capabilities) -> bool:
+def _requires_even_parts(remote: RemoteKey, prepared: OutgoingVersion, seen: Capabilities) -> bool:
     """Return whether an upload was refused because its parts have different sizes."""
     if len({piece.size_bytes for piece in prepared.pieces[:-1]}) <= 1 or not seen.uneven_parts:
         return False
-    remote.features.detect_again(remote.bucket, seen, has_parts=True)
+    remote.features.redetect(remote.bucket, seen, has_parts=True)
     return not remote.features.known.uneven_parts
 
 
@@ -318,16 +325,16 @@ def _uploads_of(remote: RemoteKey) -> Any:
     )
 
 
-def _begin(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> ForeignUpload:
+def _begin_upload(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> ForeignUpload:
     def create() -> tuple[str, bool]:
         has_sha256 = _needs_sha256(remote)
-        arguments = _arguments_of(remote, prepared, rule, _mark_of(prepared))
+        arguments = _put_arguments(remote, prepared, rule, _mark_of(prepared))
         if has_sha256:
             arguments["ChecksumAlgorithm"] = "SHA256"
         begun = MultipartUpload.begin(remote.client, remote.named(), **arguments)
         return begun.upload_id, has_sha256
 
-    upload_id, has_sha256 = remote.features.adapted(remote.bucket, create)
+    upload_id, has_sha256 = remote.features.retry_with_detection(remote.bucket, create)
     upload, _ = ForeignUpload.objects.update_or_create(
         region=remote.connection.region,
         bucket=remote.bucket,
@@ -342,7 +349,9 @@ def _begin(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> ForeignUpload:
     return upload
 
 
-def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[int, str]] | None:
+def _resume_upload(
+    remote: RemoteKey, prepared: OutgoingVersion
+) -> tuple[ForeignUpload, dict[int, str]] | None:
     """Return this version's upload and its parts' entity tags; None if a new one is needed.
 
     An upload that disappeared after its last part may have been completed, so it is returned with
@@ -363,11 +372,13 @@ def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[
     return (upload, known) if set(known) >= {piece.number for piece in prepared.pieces} else None
 
 
-def _list_parts(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dict[int, str]:
+def _list_parts(
+    remote: RemoteKey, prepared: OutgoingVersion, upload: ForeignUpload
+) -> dict[int, str]:
     sizes = {piece.number: piece.size_bytes for piece in prepared.pieces}
     return {
-        part["PartNumber"]: tag_of(part)
-        for part in _at_endpoint(remote, upload).list_parts()
+        part["PartNumber"]: etag_of(part)
+        for part in _remote_upload(remote, upload).list_parts()
         if sizes.get(part["PartNumber"]) == part["Size"]
     }
 
@@ -376,11 +387,11 @@ def abort(remote: RemoteKey) -> None:
     """Abort a key's multipart upload and delete its row."""
     for row in _uploads_of(remote):
         with contextlib.suppress(ClientError):
-            _at_endpoint(remote, row).abort()
+            _remote_upload(remote, row).abort()
         row.delete()
 
 
-def content_begun(remote: RemoteKey, identity: Identity) -> Content | None:
+def unconfirmed_content(remote: RemoteKey, identity: SourceIdentity) -> Content | None:
     """Return the expected content of an upload whose completion is unconfirmed, or None."""
     upload = _uploads_of(remote).exclude(etag="").first()
     if upload is None or not identity.is_same_copy(parse_identity(upload.identity)):

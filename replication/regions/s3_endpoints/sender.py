@@ -19,13 +19,13 @@ from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original, OutgoingEvent
 from replication.log.sending.throttling import TransferInterrupted
 from replication.models import ReplicationRegion
-from replication.regions.core.copy_comparison import Answer, Span
+from replication.regions.core.copy_comparison import ComparisonResponse, KeyRange
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
 from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
 from replication.regions.s3_endpoints.endpoint_client import ping
-from replication.regions.s3_endpoints.errors import Result, result_of, translated
+from replication.regions.s3_endpoints.errors import KeyResult, result_for_error, translate_errors
 from replication.regions.s3_endpoints.key_rechecks import schedule_recheck
-from replication.regions.s3_endpoints.key_sync import Certainty, KeyUpdate, sync_key
+from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, sync_key
 from replication.regions.s3_endpoints.listing_comparison import Copy
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
@@ -50,7 +50,7 @@ class S3Sender:
         named = {"Bucket": self._bucket, "Key": f"{CANARY_KEY}/{secrets.token_hex(8)}"}
         client = self._connection.client
         try:
-            with translated(self._connection.address):
+            with translate_errors(self._connection.address):
                 version_id = client.put_object(**named, Body=data).get("VersionId")
                 read_back = client.get_object(**named)["Body"].read(len(data) + 1)
                 # With versioning, a plain delete would leave the version and a delete marker.
@@ -87,43 +87,43 @@ class S3Sender:
         ]
 
     def compare(
-        self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]
-    ) -> Answer:
+        self, bucket: str, incarnation: str, span: KeyRange, originals: Sequence[Original]
+    ) -> ComparisonResponse:
         """Compare originals with their copies; see `copying.remote_index.compare`."""
         return listing_comparison.compare(
             Copy(self._connection, bucket, incarnation), span, originals
         )
 
-    def _send_group(self, group: Sequence[OutgoingEvent], is_over: Callable[[], bool]) -> Result:
+    def _send_group(self, group: Sequence[OutgoingEvent], is_over: Callable[[], bool]) -> KeyResult:
         """Bring one key up to date; errors that are not about this key alone are raised."""
         last = group[-1]
         source = _bucket_of(last.event)
         assert last.rule is not None
         if source is None:
-            return Result("stale_bucket")
+            return KeyResult("stale_bucket")
         if last.is_leaving and predates_selection(last.event, last.rule):
             # The operator decided about such copies when the rule was edited.
-            return Result("superseded")
+            return KeyResult("superseded")
         try:
-            with translated(self._connection.address):
+            with translate_errors(self._connection.address):
                 if not last.event.key:
                     self._create_bucket([parcel.event for parcel in group], last.rule, source)
-                    return Result("applied")
-                return self._sync_key(_update_of(group, source, last.rule), is_over)
+                    return KeyResult("applied")
+                return self._sync_key(_key_update_for(group, source, last.rule), is_over)
         except Exception as error:
-            result = result_of(error)
+            result = result_for_error(error)
             if result is None:
                 raise
             return result
 
-    def _sync_key(self, update: KeyUpdate, is_over: Callable[[], bool]) -> Result:
+    def _sync_key(self, update: KeyUpdate, is_over: Callable[[], bool]) -> KeyResult:
         sent_bytes, certainty = sync_key(self._connection, update, is_over)
-        if certainty is not Certainty.SURE:
-            is_optional = certainty is Certainty.CONTENDED
+        if certainty is not SyncCertainty.SURE:
+            is_optional = certainty is SyncCertainty.CONTENDED
             schedule_recheck(
                 self._connection.region, update.bucket.name, update.key, is_optional=is_optional
             )
-        return Result("applied", sent_bytes=sent_bytes)
+        return KeyResult("applied", sent_bytes=sent_bytes)
 
     def _create_bucket(
         self, events: Sequence[ReplicationEvent], rule: Rule, source: Bucket
@@ -132,8 +132,8 @@ class S3Sender:
         name = rule.target_bucket
         is_new = any(event.kind == EventKind.CREATE_BUCKET for event in events)
         may_create = is_new and self._connection.creates_buckets
-        if may_create and not endpoint_connection.exists(self._connection, name):
-            endpoint_connection.create(self._connection, name, source)
+        if may_create and not endpoint_connection.bucket_exists(self._connection, name):
+            endpoint_connection.create_bucket(self._connection, name, source)
 
 
 def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
@@ -155,7 +155,7 @@ def _bucket_of(event: ReplicationEvent) -> Bucket | None:
     return None if own == present else own
 
 
-def _update_of(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) -> KeyUpdate:
+def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) -> KeyUpdate:
     events = [parcel.event for parcel in group]
     gone = [e.version_id for e in events if e.kind == EventKind.DELETE_OBJECT_VERSION]
     return KeyUpdate(
@@ -170,22 +170,22 @@ def _update_of(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) -> Ke
 
 def _in_parallel(
     groups: Sequence[Sequence[OutgoingEvent]],
-    send_group: Callable[[Sequence[OutgoingEvent]], Result],
-) -> list[Result]:
+    send_group: Callable[[Sequence[OutgoingEvent]], KeyResult],
+) -> list[KeyResult]:
     """Send several keys at once; raise the first error after all threads have ended."""
     threads = min(len(groups), settings.RS3GW_S3_REGION_CONNECTIONS)
     if threads <= 1:
         return [send_group(group) for group in groups]
     errors: list[PeerError | TransferInterrupted] = []
 
-    def in_thread(group: Sequence[OutgoingEvent]) -> Result:
+    def in_thread(group: Sequence[OutgoingEvent]) -> KeyResult:
         if errors:
-            return Result("retry", reason_text(Cause.NO_ANSWER))
+            return KeyResult("retry", reason_text(Cause.NO_ANSWER))
         try:
             return send_group(group)
         except (PeerError, TransferInterrupted) as error:
             errors.append(error)
-            return Result("retry", reason_text(Cause.NO_ANSWER))
+            return KeyResult("retry", reason_text(Cause.NO_ANSWER))
         finally:
             connections.close_all()
 

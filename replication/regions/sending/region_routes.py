@@ -69,7 +69,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
         sender = connect_to(destination_of(region))
         return GuardedSender(sender, name) if settings.RS3GW_DELETE_GUARD_SENDING else sender
 
-    select = _region_selector(rules, name, pairing_keys.agreed(name))
+    select = _region_selector(rules, name, pairing_keys.agreed_shares(name))
     # Where tags decide, a change of tags is sent as two events: the object, and the change.
     may_double = any(rule.filter.depends_on_tags() for rule in rules)
     return Route(connect, select, events_max=EVENTS_MAX // 2 if may_double else EVENTS_MAX)
@@ -110,7 +110,9 @@ def _region_selector(
         rules = by_bucket.get(entry.event.bucket)
         if not rules:
             return (
-                OutgoingEvent(entry) if pairing_keys.goes_to(entry.event, region, shared) else None
+                OutgoingEvent(entry)
+                if pairing_keys.is_shared_event(entry.event, region, shared)
+                else None
             )
         rules = bucket_owners.rules_for(entry.event, rules)
         rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)

@@ -19,7 +19,7 @@ from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
 from replication.regions.refusals import refused_buckets
-from replication.regions.secrets_between_regions import for_region
+from replication.regions.secrets_between_regions import seal_for_region
 from replication.regions.transforms import body_transforms, copy_policies
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
@@ -79,7 +79,7 @@ class RegionSender(PeerSender):
         records = {}
         for incarnation, record in buckets.items():
             if rule := rules[incarnation]:
-                passage = event_rewriting.route_of(rule, settings.RS3GW_REGION)
+                passage = event_rewriting.bucket_mapping(rule, settings.RS3GW_REGION)
                 # So the receiver tells a bucket that was created again from another bucket.
                 same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
                 there = {"name": passage.other_bucket, "same_as": same_as}
@@ -91,24 +91,24 @@ class RegionSender(PeerSender):
     def _outgoing(self, parcel: OutgoingEvent, former: Mapping[str, VectorClock]) -> Outgoing:
         rule, original = parcel.rule, parcel.entry.event
         event = (
-            body_transforms.removal_of_copy(original, rule)
+            body_transforms.copy_removal_event(original, rule)
             if rule and parcel.is_leaving
             else original
         )
         if event is not None and rule:
-            event = copy_policies.for_copy(event, rule)
+            event = copy_policies.rewrite_for_copy(event, rule)
         if event is None:
             return "superseded", ""
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
-        if is_large and rule and refused_buckets.of_rule(rule):
+        if is_large and rule and refused_buckets.refusal_for_rule(rule):
             return "parked", reason_text(Cause.NOT_ALLOWED, _DATA_NOT_SENT)
         tagged = body_transforms.tagged_object(event, rule) if rule else None
         try:
             if rule is None:
-                return [for_region(event, self._secret)]
+                return [seal_for_region(event, self._secret)]
             return [
-                for_region(
-                    body_transforms.transformed(_with_earlier_context(former, one), rule),
+                seal_for_region(
+                    body_transforms.transform_event(_with_earlier_context(former, one), rule),
                     self._secret,
                 )
                 for one in filter(None, (tagged, event))

@@ -28,26 +28,28 @@ from rs3gw.storage.models import Bucket
 ENTRY_CHARS_MAX = 160
 
 
-def made_to(region: str) -> list[str]:
+def buckets_offered_to(region: str) -> list[str]:
     """Return the buckets of a region that may read through to this one."""
     rules = BucketReplicationConfig.in_effect.filter(
         region__name=region, is_enabled=True, read_through=True
     )
     rows = rules.select_related("region")
-    return sorted({entry for row in rows for entry in _entries(row.to_rule())})
+    return sorted({entry for row in rows for entry in _offer_entries(row.to_rule())})
 
 
-def _entries(rule: Rule) -> list[str]:
+def _offer_entries(rule: Rule) -> list[str]:
     name = rule.target_bucket
     return [name, f"{name}/{rule.owner}"] if rule.owner else [name]
 
 
-def send(rule: Rule) -> None:
+def send_offer(rule: Rule) -> None:
     """Offer a rule that is about to be saved; refuse it if a release is too old for it."""
     older = cluster_selectors.nodes_without("read-through")
     try:
-        region_requests.ask(
-            rule.region, OFFER, Offer(buckets=[*made_to(rule.region), *_entries(rule)])
+        region_requests.call_region(
+            rule.region,
+            OFFER,
+            Offer(buckets=[*buckets_offered_to(rule.region), *_offer_entries(rule)]),
         )
     except PeerError as error:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
@@ -58,7 +60,7 @@ def send(rule: Rule) -> None:
         )
 
 
-def sources_of(bucket_name: str, owner: str) -> tuple[str, ...]:
+def source_regions(bucket_name: str, owner: str) -> tuple[str, ...]:
     """Return the regions that a bucket here may read from, by priority."""
     regions = ReplicationRegion.objects.values_list("name", "read_through_buckets")
     return tuple(region for region, offer in regions if _includes(offer or (), bucket_name, owner))
@@ -71,14 +73,14 @@ def _includes(offer: Collection[str], name: str, owner: str) -> bool:
 
 def _is_valid(entry: object) -> bool:
     is_short = isinstance(entry, str) and len(entry) <= ENTRY_CHARS_MAX
-    return is_short and not check_bucket_name(_name_in(str(entry)))
+    return is_short and not check_bucket_name(_bucket_name_of(str(entry)))
 
 
-def _name_in(entry: str) -> str:
+def _bucket_name_of(entry: str) -> str:
     return entry.partition("/")[0]
 
 
-def save(region: str, buckets: Iterable[str]) -> None:
+def save_offer(region: str, buckets: Iterable[str]) -> None:
     row = ReplicationRegion.objects.filter(name=region)
     names = set(filter(_is_valid, buckets))
     changed = names ^ set(row.values_list("read_through_buckets", flat=True).first() or ())
@@ -86,21 +88,21 @@ def save(region: str, buckets: Iterable[str]) -> None:
     def write() -> None:
         row.update(read_through_buckets=sorted(names))
         # S3 requests cache the sources with the settings of their bucket.
-        offered = Bucket.objects.filter(name__in=set(map(_name_in, changed)))
+        offered = Bucket.objects.filter(name__in=set(map(_bucket_name_of, changed)))
         offered.update(settings_revision=F("settings_revision") + 1)
 
     if changed:
         commit.run(write)
 
 
-@region_requests.answering(OFFER)
-def from_region(region: str, offer: Offer) -> None:
-    save(region, offer["buckets"])
+@region_requests.serve_encrypted(OFFER)
+def handle_region_offer(region: str, offer: Offer) -> None:
+    save_offer(region, offer["buckets"])
     forwarded = ForwardedOffer(region=region, buckets=offer["buckets"])
     members = link_breakers.usable_members(cluster_selectors.registered_peers())
     start_calls(FORWARD_OFFER, [(node, forwarded) for node in members])
 
 
 @serve(FORWARD_OFFER)
-def from_member(_: Caller, offer: ForwardedOffer) -> None:
-    save(offer["region"], offer["buckets"])
+def handle_forwarded_offer(_: Caller, offer: ForwardedOffer) -> None:
+    save_offer(offer["region"], offer["buckets"])

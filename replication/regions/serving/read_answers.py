@@ -19,8 +19,8 @@ from replication.regions.region_endpoints import (
     EntryRequest,
     PieceRequest,
 )
-from replication.regions.secrets_between_regions import for_region
-from replication.regions.serving.region_requests import answering
+from replication.regions.secrets_between_regions import seal_for_region
+from replication.regions.serving.region_requests import serve_encrypted
 from replication.regions.transforms.core import event_rewriting
 from replication.repair import read_repair
 from rs3gw.storage import selectors
@@ -41,13 +41,13 @@ def is_being_copied(rule: Rule) -> bool:
     ).exists()
 
 
-@answering(READ_ENTRY)
-def entry(region: str, question: EntryRequest) -> EntryAnswer | None:
-    offered = list(_offered(region, question, asks_members=True))
+@serve_encrypted(READ_ENTRY)
+def handle_entry_request(region: str, question: EntryRequest) -> EntryAnswer | None:
+    offered = list(_readable_versions(region, question, asks_members=True))
     if not offered:
         return None
     rule, _, event = max(offered, key=lambda one: one[1].hlc)
-    event = for_region(event, pairing_keys.signing_secret(region))
+    event = seal_for_region(event, pairing_keys.signing_secret(region))
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
         return None
@@ -58,19 +58,19 @@ def entry(region: str, question: EntryRequest) -> EntryAnswer | None:
     }
 
 
-@answering(READ_PIECE)
-def piece(region: str, question: PieceRequest) -> bytes:
+@serve_encrypted(READ_PIECE)
+def handle_piece_request(region: str, question: PieceRequest) -> bytes:
     start, length = question["start"], question["length"]
     if start < 0 or not 0 < length <= PIECE_BYTES:
         raise ValueError("invalid range")
-    for _, version, _ in _offered(region, question, asks_members=False):
+    for _, version, _ in _readable_versions(region, question, asks_members=False):
         if (version.actor, version.seq) == question["dot"]:
             key = bytes.fromhex(question["data_key"]) or None
             return b"".join(bodies.open_body(version, start, length, key=key))
     return b""
 
 
-def _offered(
+def _readable_versions(
     region: str, question: EntryRequest, *, asks_members: bool
 ) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
     """Yield each object that a rule would copy to the requested key, with its rule and event."""
@@ -79,7 +79,7 @@ def _offered(
     rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
     ranked = sort_by_priority(row.to_rule() for row in rows.select_related("region"))
     for rule in ranked:
-        key = event_rewriting.old_key(question["key"], rule)
+        key = event_rewriting.source_key(question["key"], rule)
         bucket = selectors.find_bucket(rule.bucket)
         if not rule.read_through or not key or bucket is None:
             continue
@@ -91,4 +91,4 @@ def _offered(
             version, bucket, origin_region=version.origin_region or local
         )
         if choose_rule(ranked, event, own_region=local) is rule:
-            yield rule, version, event_rewriting.reshape(event, rule, own_region=local)
+            yield rule, version, event_rewriting.rewrite_event(event, rule, own_region=local)

@@ -23,7 +23,7 @@ Answer = TypeVar("Answer")
 _ENCRYPTED = bytes_of(event_transport.CONTENT_TYPE)
 
 
-def ask(
+def call_region(
     region: str,
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -36,13 +36,13 @@ def ask(
     return call(group, _encrypted(region, endpoint), request, timeout_seconds=timeout_seconds)
 
 
-def start(
+def start_call(
     region: str,
     endpoint: Endpoint[Request, Answer],
     request: Request,
     on_answer: Callable[[str, Answer], None],
 ) -> PendingCalls[Answer]:
-    """Like `ask`, but in the background."""
+    """Like `call_region`, but in the background."""
     requests = [(_nodes_of(region), request)]
     return start_calls(_encrypted(region, endpoint), requests, on_answer=on_answer)
 
@@ -75,10 +75,10 @@ def _request_format(endpoint: Endpoint[Request, Any]) -> Format[Request]:
     return endpoint.request
 
 
-def answering(
+def serve_encrypted(
     endpoint: Endpoint[Request, Answer],
 ) -> Callable[[Callable[[str, Request], Answer]], Handler[bytes, bytes]]:
-    """Declare the function that answers `ask`; it gets the calling region and the request."""
+    """Declare the handler for `call_region`; it gets the calling region and the request."""
     on_wire = Endpoint(
         endpoint.method,
         endpoint.path,

@@ -22,7 +22,7 @@ from replication.regions.region_endpoints import (
     EntryRequest,
     PieceRequest,
 )
-from replication.regions.secrets_between_regions import from_region
+from replication.regions.secrets_between_regions import unseal_from_region
 from replication.regions.serving import region_requests
 from replication.regions.serving.read_answers import PIECE_BYTES
 from rs3gw.common import clock
@@ -40,7 +40,7 @@ _lookups_total = Counter(
 )
 
 
-def find(
+def find_remote_version(
     regions: Sequence[str], bucket: Bucket, key: str, version_id: str | None
 ) -> tuple[Entry | None, str, str]:
     """Return a version, the other region that has it, and a region that did not answer, or ""."""
@@ -50,7 +50,7 @@ def find(
         deadline = clock.monotonic() + READ_ENTRY.timeout_seconds
         for region in regions:
             try:
-                answer = region_requests.ask(
+                answer = region_requests.call_region(
                     region, READ_ENTRY, question, deadline - clock.monotonic()
                 )
             except PeerError:
@@ -68,7 +68,7 @@ def find(
 
 def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | None:
     """Return the version in an answer, if replication has yet to bring it to this bucket."""
-    event = _admitted(region, bucket, reply)
+    event = _admitted_event(region, bucket, reply)
     if event is None:
         return None
     # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
@@ -76,11 +76,11 @@ def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | N
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
     return entries.entry_from_event(
-        from_region(event, pairing_keys.accepted_secrets(region)), bucket
+        unseal_from_region(event, pairing_keys.accepted_secrets(region)), bucket
     )
 
 
-def _admitted(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:
+def _admitted_event(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:
     """Return the event of an answer as it would arrive; None unless it is of the bucket's owner."""
     event = ReplicationEvent.from_wire(reply["event"])
     record = reply.get("bucket")
@@ -90,10 +90,10 @@ def _admitted(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEve
             return None
         record = {"owner": bucket.owner, "region": bucket.region}
     source = Source.from_record(event.bucket_incarnation, {**record, "name": bucket.name})
-    decision = destination_buckets.admit(region, source)
+    decision = destination_buckets.admit_source(region, source)
     if source.account != bucket.owner or isinstance(decision, Refused) or decision.bucket != bucket:
         return None
-    checked = change_rights.check(event, decision)
+    checked = change_rights.check_change(event, decision)
     return checked if isinstance(checked, ReplicationEvent) else None
 
 
@@ -110,7 +110,7 @@ def _is_deleted_here(entry: Entry, *, is_current: bool) -> bool:
 def open_body(
     region: str, bucket: Bucket, entry: Entry, span: tuple[int, int], data_key: bytes | None
 ) -> Iterator[bytes]:
-    """Return a range of a version that `find` returned; its first bytes are here by then."""
+    """Return a range of a version from `find_remote_version`; its first piece is prefetched."""
     end = sum(span)
 
     def read(start: int) -> bytes:
@@ -125,7 +125,7 @@ def open_body(
         }
         try:
             with _acquired(_pieces, READ_PIECE.timeout_seconds):
-                data = region_requests.ask(region, READ_PIECE, question)
+                data = region_requests.call_region(region, READ_PIECE, question)
         except PeerError:
             raise ReadRefused(
                 f"The object is in {region}, which cannot deliver it right now. Retry."

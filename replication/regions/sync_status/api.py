@@ -43,7 +43,7 @@ class SyncView(APIView):
 
         Changes that were made just now get up to 4 seconds to arrive.
         """
-        return {"links": canaries.settled_links()}
+        return {"links": canaries.link_statuses_after_grace()}
 
 
 PlaceSerializer = serializer_of(Place)

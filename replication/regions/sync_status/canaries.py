@@ -25,8 +25,13 @@ from replication.models import (
 )
 from replication.regions.copying import coverage
 from replication.regions.copying.coverage import Coverage
-from replication.regions.refusals.core import describe
-from replication.regions.sync_status.core.in_sync import Evidence, Limits, Truth, judge
+from replication.regions.refusals.core import describe_refusal
+from replication.regions.sync_status.core.in_sync import (
+    Evidence,
+    EvidenceAgeLimits,
+    SyncVerdict,
+    evaluate_sync,
+)
 from rs3gw.common import clock
 
 # Evidence expires after two missed canaries or three missed comparisons.
@@ -34,19 +39,19 @@ CANARY_INTERVALS = 2.5
 COMPARISON_INTERVALS = 3.0
 COMPARISON_SECONDS_MIN = 3600.0
 # A working link delivers a small change within this time.
-SETTLE_SECONDS = 4.0
+GRACE_SECONDS = 4.0
 POLL_SECONDS = 0.25
 REFUSALS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LinkTruth:
+class LinkSyncStatus:
     """Whether one destination is in sync, and why."""
 
     kind: str
     destination: str
     evidence: Evidence
-    truth: Truth
+    truth: SyncVerdict
 
 
 def send_canaries() -> int:
@@ -77,35 +82,37 @@ def _send_canary(lane: Lane) -> bool:
     return not error
 
 
-def settled_links() -> list[LinkTruth]:
-    """Return `links()`, after a short wait for changes that were made just now.
+def link_statuses_after_grace() -> list[LinkSyncStatus]:
+    """Return `link_statuses()`, after a short wait for changes that were made just now.
 
     Otherwise a single write in transit would make a healthy link count as not in sync.
     """
-    deadline = clock.monotonic() + SETTLE_SECONDS
-    report = links()
-    while any(map(_is_settling, report)) and clock.monotonic() < deadline:
+    deadline = clock.monotonic() + GRACE_SECONDS
+    report = link_statuses()
+    while any(map(_has_only_recent_backlog, report)) and clock.monotonic() < deadline:
         clock.sleep(POLL_SECONDS)
-        latest = {(link.kind, link.destination): link for link in links()}
+        latest = {(link.kind, link.destination): link for link in link_statuses()}
         report = [
-            latest.get((link.kind, link.destination), link) if _is_settling(link) else link
+            latest.get((link.kind, link.destination), link)
+            if _has_only_recent_backlog(link)
+            else link
             for link in report
         ]
     return report
 
 
-def _is_settling(link: LinkTruth) -> bool:
+def _has_only_recent_backlog(link: LinkSyncStatus) -> bool:
     """Return whether recent changes are the only reason why a link is not in sync."""
-    is_recent = link.evidence.waiting > 0 and link.evidence.waiting_seconds < SETTLE_SECONDS
+    is_recent = link.evidence.waiting > 0 and link.evidence.waiting_seconds < GRACE_SECONDS
     return is_recent and len(link.truth.reasons) == 1
 
 
-def links() -> list[LinkTruth]:
+def link_statuses() -> list[LinkSyncStatus]:
     """Return whether each destination is in sync, members first."""
     now = clock.utcnow()
     canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
-    compared = _comparisons()
-    limits, refusals = _limits(), _refusals()
+    compared = _last_comparisons()
+    limits, refusals = _evidence_age_limits(), _refusals()
     by_destination: dict[tuple[str, str], list[selectors.LaneStatus]] = {}
     for status in selectors.lanes_overview():
         key = str(status.lane.destination_kind), status.lane.destination
@@ -124,15 +131,17 @@ def links() -> list[LinkTruth]:
             canary_age_seconds=None if canary is None else _age(canary.sent_at, now),
             canary_error="" if canary is None else canary.error,
         )
-        truth = judge(evidence, limits)
-        report.append(LinkTruth(kind=kind, destination=destination, evidence=evidence, truth=truth))
+        truth = evaluate_sync(evidence, limits)
+        report.append(
+            LinkSyncStatus(kind=kind, destination=destination, evidence=evidence, truth=truth)
+        )
     return report
 
 
 def _refusals() -> dict[str, tuple[str, ...]]:
     """Return for each region which buckets' changes it refuses, why, and what to do."""
     reasons = {
-        (region, bucket, cause): describe(cause, message, region=region)
+        (region, bucket, cause): describe_refusal(cause, message, region=region)
         for (region, bucket, cause), message in failures.refusal_reasons().items()
     }
     for row in RefusedBucket.objects.all():
@@ -147,7 +156,7 @@ def _age(moment: datetime | None, now: datetime) -> float | None:
     return None if moment is None else max(0.0, (now - moment).total_seconds())
 
 
-def _comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
+def _last_comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
     """Return when all buckets were last compared with each destination, and whether equal."""
     done = Comparison.objects.filter(state=JobState.DONE, bucket="")
     members = {
@@ -159,7 +168,7 @@ def _comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
     rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__name__in=regions)
     rules = [row.to_rule() for row in rows.select_related("region")]
     # What was found before a rule got its destination says nothing about that bucket.
-    covered = coverage.of_rules(rules)
+    covered = coverage.coverage_by_rule(rules)
     for rule in rules:
         compared_at = regions[rule.region][0]
         if covered[rule.name] is Coverage.NOT_COPIED and _is_newer(rule, compared_at):
@@ -173,11 +182,11 @@ def _is_newer(rule: Rule, compared_at: datetime | None) -> bool:
     return compared_at is None or clock.from_ms(rule.places_since_ms) > compared_at
 
 
-def _limits() -> Limits:
+def _evidence_age_limits() -> EvidenceAgeLimits:
     """Return the maximum age of evidence. Each scheduled comparison covers only one member."""
     peers = max(1, len(cluster_selectors.registered_peers()))
     compared = settings.RS3GW_COMPARE_INTERVAL_SECONDS * COMPARISON_INTERVALS * peers
-    return Limits(
+    return EvidenceAgeLimits(
         compared_seconds=max(COMPARISON_SECONDS_MIN, compared),
         canary_seconds=settings.RS3GW_CANARY_INTERVAL_SECONDS * CANARY_INTERVALS,
     )

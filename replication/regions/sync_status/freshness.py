@@ -24,12 +24,12 @@ from replication.regions.sync_status import rule_states
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import SealError
 
-ASK_EVERY_SECONDS = 2.0
+REFRESH_INTERVAL_SECONDS = 2.0
 WAIT_SECONDS = 0.5
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
-_asked_at_ms = shared_state.shared_integers()
+_refreshed_at_ms = shared_state.shared_integers()
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class SourceLag:
         return self.lag_seconds is not None and self.lag_seconds <= self.target_seconds
 
 
-def of_buckets(names: Iterable[str]) -> dict[str, list[SourceLag]]:
+def lags_by_bucket(names: Iterable[str]) -> dict[str, list[SourceLag]]:
     """Return the sources of each bucket. A region that has not answered yet may be one."""
     regions = list(
         ReplicationRegion.objects.exclude(sealed_pairing_key="").values_list("name", flat=True)
@@ -66,19 +66,21 @@ def of_buckets(names: Iterable[str]) -> dict[str, list[SourceLag]]:
 
 def _refresh(regions: Iterable[str]) -> None:
     now = clock.monotonic()
-    if now - _asked_at_ms[0] / 1000 < ASK_EVERY_SECONDS:
+    if now - _refreshed_at_ms[0] / 1000 < REFRESH_INTERVAL_SECONDS:
         return
-    _asked_at_ms[0] = int(now * 1000)
+    _refreshed_at_ms[0] = int(now * 1000)
     calls = []
     for name in regions:
         # A pairing key that cannot be decrypted leaves the lag unknown; health is still answered.
         with contextlib.suppress(SealError):
-            calls.append(region_requests.start(name, REGION_LAG, {}, partial(_store, now)))
+            calls.append(
+                region_requests.start_call(name, REGION_LAG, {}, partial(_store_lags, now))
+            )
     for pending in calls:
         pending.wait(seconds_max=now + WAIT_SECONDS - clock.monotonic())
 
 
-def _store(asked_at: float, region: str, lags: list[RuleLag]) -> None:
+def _store_lags(asked_at: float, region: str, lags: list[RuleLag]) -> None:
     former, report = _reports.get(region, {}), {}
     # Of several rules and nodes, the one that is furthest over its target comes last.
     for name, lag, target in sorted(lags, key=lambda one: (one[1] is None, (one[1] or 0) - one[2])):
@@ -87,13 +89,13 @@ def _store(asked_at: float, region: str, lags: list[RuleLag]) -> None:
     _reports.update({region: report})
 
 
-def _own_lags(region: str) -> list[RuleLag]:
+def _local_lags(region: str) -> list[RuleLag]:
     """Return for each rule to a region how long its oldest change has waited on this node."""
     rules = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = rules.select_related("region")
     if not rules:
         return []
-    states = rule_states.states(rules)
+    states = rule_states.states_by_rule_id(rules)
     lanes = Lane.objects.filter(destination_kind="region", destination=region)
     lane_states = set(lanes.values_list("state", flat=True))
     is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
@@ -108,13 +110,13 @@ def _own_lags(region: str) -> list[RuleLag]:
 
 
 @serve(NODE_LAG)
-def for_member(_: Caller, query: LagQuery) -> list[RuleLag]:
-    return _own_lags(query.get("region", ""))
+def handle_member_request(_: Caller, query: LagQuery) -> list[RuleLag]:
+    return _local_lags(query.get("region", ""))
 
 
-@region_requests.answering(REGION_LAG)
-def for_region(region: str, _: dict[str, Any]) -> list[RuleLag]:
-    lags, peers = _own_lags(region), cluster_selectors.registered_peers()
+@region_requests.serve_encrypted(REGION_LAG)
+def handle_region_request(region: str, _: dict[str, Any]) -> list[RuleLag]:
+    lags, peers = _local_lags(region), cluster_selectors.registered_peers()
     members = link_breakers.usable_members(node for node in peers if node.is_routable)
     answers = call_many(members, NODE_LAG, LagQuery(region=region)).answers
     lags += [lag for answer in answers.values() for lag in answer]

@@ -19,7 +19,7 @@ from replication.models import (
     Lane,
     RefusedBucket,
 )
-from replication.regions.refusals.core import describe
+from replication.regions.refusals.core import describe_refusal
 from rs3gw.common import clock
 
 
@@ -44,7 +44,7 @@ class RuleState:
 
 
 @dataclass(frozen=True, slots=True)
-class _Failed:
+class _FailedChanges:
     """The retried or the parked changes of one incarnation, with the last error among them."""
 
     incarnation: str
@@ -56,7 +56,7 @@ class _Failed:
     noted_at: datetime | None
 
 
-def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
+def states_by_rule_id(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return the status of each rule, by its id; `region` must be loaded."""
     rules = list(rules)
     in_log = rule_backlog.backlog_by_rule(rules[0].bucket if len(rules) == 1 else "")
@@ -68,7 +68,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     for rule in rules:
         route = rule.region.name, rule.bucket
         status = status_of(rule.owner, owners.get(rule.bucket))
-        state, oldest = _sum_for(rule, deliveries.get(route, []))
+        state, oldest = _summarise_failures(rule, deliveries.get(route, []))
         if status is not BucketStatus.OTHER_OWNER and (refused := refused_buckets.get(route)):
             state = replace(state, problem=refused.reason, refusal=refused.reason)
             oldest = min(oldest or refused.since, refused.since)
@@ -85,7 +85,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     return by_id
 
 
-def _open_deliveries() -> dict[tuple[str, str], list[_Failed]]:
+def _open_deliveries() -> dict[tuple[str, str], list[_FailedChanges]]:
     """Return retried and parked changes by region and bucket."""
     deliveries = Delivery.objects.filter(
         state__in=[DeliveryState.RETRY, DeliveryState.PARKED],
@@ -103,13 +103,13 @@ def _open_deliveries() -> dict[tuple[str, str], list[_Failed]]:
     for region, bucket, incarnation, state, count, oldest, last_id in groups:
         error = reasons.get(last_id, ("", "", None))
         failed[region, bucket].append(
-            _Failed(incarnation, state == DeliveryState.PARKED, count, oldest, *error)
+            _FailedChanges(incarnation, state == DeliveryState.PARKED, count, oldest, *error)
         )
     return failed
 
 
-def _sum_for(
-    rule: BucketReplicationConfig, failed: list[_Failed]
+def _summarise_failures(
+    rule: BucketReplicationConfig, failed: list[_FailedChanges]
 ) -> tuple[RuleState, datetime | None]:
     """Sum up the failed changes of a rule's owner, with the date of the oldest."""
     others = bucket_owners.incarnations_of_others(rule.bucket, rule.owner) if failed else []
@@ -123,7 +123,9 @@ def _sum_for(
         parked=sum(one.count for one in own if one.is_parked),
         problem=first.reason or own[-1].reason,
         problem_at=first.noted_at or own[-1].noted_at,
-        refusal=describe(first.cause, first.reason, region=rule.region.name) if is_refused else "",
+        refusal=describe_refusal(first.cause, first.reason, region=rule.region.name)
+        if is_refused
+        else "",
     )
     return state, min(one.oldest for one in own)
 

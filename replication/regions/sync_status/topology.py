@@ -27,7 +27,7 @@ from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleLis
 from replication.regions.sending import region_routes
 from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status.core import rule_loops
-from replication.regions.sync_status.core.rule_loops import Edge, Place, shared_with
+from replication.regions.sync_status.core.rule_loops import Edge, Place, edges_visible_to
 from replication.regions.transforms.core.event_rewriting import body_steps
 
 logger = logging.getLogger(__name__)
@@ -55,7 +55,7 @@ def edge_of(rule: Rule) -> Edge:
     )
 
 
-def own_edges() -> list[Edge]:
+def local_edges() -> list[Edge]:
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
     return [edge_of(row.to_rule()) for row in rules]
 
@@ -65,7 +65,7 @@ def _paired_regions() -> list[event_transport.Destination]:
     return [region_routes.destination_of(row) for row in paired.exclude(sealed_pairing_key="")]
 
 
-def _group(region: event_transport.Destination) -> PeerGroup:
+def _peer_group(region: event_transport.Destination) -> PeerGroup:
     return event_transport.peer_group(region, node_timeout_seconds=NODE_SECONDS)
 
 
@@ -73,9 +73,11 @@ def _parse_rules(answer: RuleList) -> list[Edge]:
     return [Edge.from_json(rule) for rule in answer["rules"][:EDGES_MAX]]
 
 
-def _rules_of(regions: Sequence[event_transport.Destination]) -> dict[str, list[Edge] | None]:
+def _fetch_rules_by_region(
+    regions: Sequence[event_transport.Destination],
+) -> dict[str, list[Edge] | None]:
     """Ask paired regions at once for their rules; None for one that does not answer."""
-    answers = call_many(map(_group, regions), RULES.parsed_by(_parse_rules), None).answers
+    answers = call_many(map(_peer_group, regions), RULES.parsed_by(_parse_rules), None).answers
     silent: dict[str, list[Edge] | None] = dict.fromkeys(region.name for region in regions)
     # A region may name only its own rules.
     return silent | {
@@ -84,14 +86,14 @@ def _rules_of(regions: Sequence[event_transport.Destination]) -> dict[str, list[
     }
 
 
-def ask_rules(region: event_transport.Destination) -> list[Edge] | None:
+def fetch_rules(region: event_transport.Destination) -> list[Edge] | None:
     """Return the rules of a paired region, None when it does not answer."""
-    return _rules_of([region])[region.name]
+    return _fetch_rules_by_region([region])[region.name]
 
 
 def overview() -> Topology:
-    reported = _rules_of(_paired_regions())
-    edges = own_edges() + [edge for rules in reported.values() for edge in rules or []]
+    reported = _fetch_rules_by_region(_paired_regions())
+    edges = local_edges() + [edge for rules in reported.values() for edge in rules or []]
     return Topology(
         edges=tuple(edges),
         warnings=tuple(rule_loops.warnings(edges)),
@@ -99,9 +101,9 @@ def overview() -> Topology:
     )
 
 
-def links_answer(asking: str) -> LinkList:
+def links_response(asking: str) -> LinkList:
     """Return what a paired region may know: links to regions that it has buckets in common with."""
-    edges = shared_with(asking, own_edges())
+    edges = edges_visible_to(asking, local_edges())
     visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
     members = [
         report.links
@@ -114,18 +116,18 @@ def links_answer(asking: str) -> LinkList:
     return {
         "links": [report.to_json() for report in links],
         "nodes": (up, len(nodes)),
-        "read_through": allowed_buckets.made_to(asking),
+        "read_through": allowed_buckets.buckets_offered_to(asking),
     }
 
 
-def ask_links() -> None:
+def refresh_link_reports() -> None:
     """Ask every paired region for its links, and store the answers."""
-    replies = call_many(map(_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
+    replies = call_many(map(_peer_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
     for name, error in replies.errors.items():
         logger.info("%s does not report its links: %s", name, error)
     for name, (links, nodes, offered) in replies.answers.items():
         link_reports.save(DestinationKind.REGION, name, links, nodes)
-        allowed_buckets.save(name, offered)
+        allowed_buckets.save_offer(name, offered)
 
 
 def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:

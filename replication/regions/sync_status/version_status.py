@@ -39,8 +39,8 @@ from replication.regions.refusals.core import NO_LONGER_REFUSED
 from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
     Progress,
-    overall,
-    regions_reached,
+    overall_status,
+    regions_with_progress,
     report_from_json,
     report_to_json,
 )
@@ -85,7 +85,7 @@ def is_replica(entry: Entry) -> bool:
     return entry.actor in _remote_writers.get() or entry.is_stand_in
 
 
-def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
+def replication_status(bucket_name: str, entry: Entry) -> Arrival | None:
     """Return the replication status of a version; None if no rule copies it."""
     if is_replica(entry):
         return Arrival(ArrivalStatus.REPLICA)
@@ -94,9 +94,9 @@ def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
         return None
     regions: dict[str, ArrivalStatus] = {}
     for rule in rules:
-        if rule.region not in regions and _sends(rule, entry):
+        if rule.region not in regions and _rule_sends_version(rule, entry):
             regions[rule.region] = _status(rule, entry)
-    status = overall(regions.values())
+    status = overall_status(regions.values())
     return None if status is None else Arrival(status, regions)
 
 
@@ -114,7 +114,9 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
 
 
 def _read_not_copied() -> frozenset[str]:
-    return coverage.may_be_misplaced([rule for rules in _rules.get().values() for rule in rules])
+    return coverage.rules_with_misplaced_copies(
+        [rule for rules in _rules.get().values() for rule in rules]
+    )
 
 
 def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]]:
@@ -130,7 +132,7 @@ def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalSt
     return spans
 
 
-def _sends(rule: Rule, entry: Entry) -> bool:
+def _rule_sends_version(rule: Rule, entry: Entry) -> bool:
     """Return whether a rule sends a version: the log held it for the rule, and it matches."""
     written_at_ms = hlc.physical_ms(entry.hlc)
     is_seen = rule.log_covered(written_at_ms, settings.RS3GW_EVENT_RETENTION_SECONDS)
@@ -158,7 +160,7 @@ def _read_remote_writers() -> frozenset[int]:
     return frozenset(actors)
 
 
-def read_own() -> dict[str, dict[int, Progress]]:
+def read_local_progress() -> dict[str, dict[int, Progress]]:
     """Return how far this node's own changes were sent, by region and writer."""
     # Read in this order, or a change could be reported as delivered too early.
     rules_at = _rule_change_times_ms()
@@ -193,7 +195,7 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     deliveries = (
         Delivery.objects.filter(open_states | given_up)
         .filter(lane__destination_kind=DestinationKind.REGION)
-        .exclude(_needs_no_listing())
+        .exclude(_omitted_from_report())
         .order_by("event__seq")
         .values_list("lane__destination", "event__actor", "event__seq", "state")
     )
@@ -204,7 +206,7 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
 
 
-def _needs_no_listing() -> Q:
+def _omitted_from_report() -> Q:
     """Return which refused changes a report leaves out, so that they do not crowd out others."""
     is_no_version = Q(cause__in=PER_BUCKET_CAUSES) & ~Q(event__kind__in=_VERSION_KINDS)
     if refusal_registers.older_nodes():
@@ -222,7 +224,7 @@ _refusals = Expiring(_read_refusals, FRESH_SECONDS)
 _not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
 _rules = Expiring(_read_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
-_own = Expiring(read_own, OWN_FRESH_SECONDS)
+_own = Expiring(read_local_progress, OWN_FRESH_SECONDS)
 
 
 class _Reports:
@@ -236,9 +238,9 @@ class _Reports:
 
     def find(self, region: str, actor: int) -> Progress | None:
         """Return how far a writer's changes were sent to a region, None if unknown."""
-        return self.of_disk(actor & ~SHARD_MASK).get(region, {}).get(actor)
+        return self.report_of_disk(actor & ~SHARD_MASK).get(region, {}).get(actor)
 
-    def of_disk(self, disk: int) -> Report:
+    def report_of_disk(self, disk: int) -> Report:
         return self._all().get(disk, {})
 
     def note(self, disk: int, report: Report) -> None:
@@ -279,14 +281,14 @@ _newest_version = shared_state.shared_integers()
 _reports = process_state.resettable(_Reports())
 
 
-def for_gossip() -> dict[str, object]:
+def gossip_section() -> dict[str, object]:
     """Return the progress of this node's lanes to other regions."""
-    return dict(report_to_json(read_own()))
+    return dict(report_to_json(read_local_progress()))
 
 
 def store_own_progress() -> None:
     """Store this node's progress before it takes a new writer id."""
-    _reports.note(identity.load().actor, read_own())
+    _reports.note(identity.load().actor, read_local_progress())
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
@@ -303,7 +305,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
         region: {a: progress for a, progress in writers.items() if a & ~SHARD_MASK == node.actor}
         for region, writers in received.items()
     }
-    reached = regions_reached(_reports.of_disk(node.actor), report)
+    reached = regions_with_progress(_reports.report_of_disk(node.actor), report)
     _reports.note(node.actor, report)
     for region in reached:
         # A member has reached the region, so probe it now instead of after the backoff.

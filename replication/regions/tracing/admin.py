@@ -34,7 +34,7 @@ class TraceForm(forms.Form):
     version_id = forms.CharField(max_length=64, required=False)
 
 
-class ActForm(TraceForm):
+class TraceActionForm(TraceForm):
     """An action on a key; one of these fields is set."""
 
     copy = forms.CharField(max_length=63, required=False)
@@ -90,9 +90,9 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
 
 @page("trace/act/", "trace-act")
 @require_POST
-def act(request: HttpRequest) -> HttpResponse:
+def trace_action(request: HttpRequest) -> HttpResponse:
     """Copy the object to a region once more, or try again what is stuck."""
-    form = ActForm(request.POST)
+    form = TraceActionForm(request.POST)
     if not form.is_valid():
         messages.error(request, "Enter a bucket and a key.")
         return redirect(trace_url("", ""))
@@ -101,13 +101,13 @@ def act(request: HttpRequest) -> HttpResponse:
     if not request.user.has_perm(f"replication.{right}"):
         raise PermissionDenied
     try:
-        _act(request, data)
+        _run_action(request, data)
     except Rs3gwError as error:
         messages.error(request, error.message)
     return redirect(trace_url(data["bucket"], data["key"], data["version_id"]))
 
 
-def _act(request: HttpRequest, data: dict[str, Any]) -> None:
+def _run_action(request: HttpRequest, data: dict[str, Any]) -> None:
     if region := data["copy"]:
         bucket, author = get_bucket(data["bucket"]), request.user.get_username()
         single_object.copy_once(bucket=bucket, key=data["key"], region=region, author=author)

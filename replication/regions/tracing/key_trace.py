@@ -43,23 +43,23 @@ from replication.regions.region_endpoints import TRACE
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import version_status
 from replication.regions.tracing.core.key_locations import (
-    Answer,
-    Leg,
-    LegState,
-    Served,
+    DeliveryPhase,
+    DeliveryStatus,
+    KeyReport,
     ServedKind,
-    newest,
+    ServedVersion,
+    newest_version,
     verdict,
 )
 from replication.regions.tracing.core.timeline import is_readable
 from replication.regions.tracing.core.trace_summary import (
-    SILENT,
+    NO_RESPONSE,
     Explained,
-    explain,
-    legs_of,
+    deliveries_by_region,
+    explain_rules,
     summarise,
 )
-from replication.regions.transforms.core.event_rewriting import new_key, route_of
+from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage import selectors
@@ -90,11 +90,11 @@ class TraceQuery:
     version_id: str | None = None
 
 
-def served_of(entry: Entry) -> Served:
+def served_version_of(entry: Entry) -> ServedVersion:
     """Return what a reader gets from an index entry."""
     entry = entry.as_written()
     kind = ServedKind.DELETED if entry.is_tombstone else ServedKind.OBJECT
-    return Served(
+    return ServedVersion(
         actor=entry.actor,
         seq=entry.seq,
         hlc=entry.hlc,
@@ -123,7 +123,7 @@ def local_report(question: TraceQuery) -> dict[str, Any]:
     entry = entry_of(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
-        "served": None if entry is None else served_of(entry).to_json(),
+        "served": None if entry is None else served_version_of(entry).to_json(),
         "bodies": {"total": len(local), "here": sum(bodies.has_body(name) for name, _ in local)},
         "events": _events(question),
     }
@@ -147,7 +147,9 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
         event = entry.event
         legs = []
         for lane in lanes.get(entry.shard, []):
-            leg = _leg(lane, entry.position, event, deliveries.get((entry.row_id, lane.pk)), rules)
+            leg = _delivery_status(
+                lane, entry.position, event, deliveries.get((entry.row_id, lane.pk)), rules
+            )
             target = {"destination": lane.destination, "kind": str(lane.destination_kind)}
             legs.append(target | leg.to_json())
         described.append(
@@ -166,19 +168,19 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
     return described
 
 
-def _leg(
+def _delivery_status(
     lane: Lane, position: int, event: ReplicationEvent, row: Delivery | None, rules: list[Rule]
-) -> Leg:
+) -> DeliveryStatus:
     """Return the state of a change's delivery over a lane."""
     if row is not None and row.state != DeliveryState.DONE:
         will_retry = row.state == DeliveryState.RETRY
-        return Leg(
-            state=LegState(row.state),
+        return DeliveryStatus(
+            state=DeliveryPhase(row.state),
             attempts=row.attempts,
             reason=row.reason,
             # The operator's reason for skipping replaces the earlier failure.
             cause="" if row.state == DeliveryState.SKIPPED else row.cause,
-            next_attempt_ms=_next_ms(lane, row.next_attempt_at) if will_retry else 0,
+            next_attempt_ms=_next_attempt_ms(lane, row.next_attempt_at) if will_retry else 0,
             since_ms=_ms(row.created_at),
             delivery=row.pk,
         )
@@ -189,19 +191,25 @@ def _leg(
             there, event, own_region=own
         )
         if rule is None:
-            return Leg(state=LegState.NOT_MEANT)
+            return DeliveryStatus(state=DeliveryPhase.NOT_MEANT)
         if lane.pauses.filter(rule__name=rule.name, position__lt=position).exists():
-            return Leg(state=LegState.WAITING, reason=f"the rule {rule.name} is paused")
-        if position > lane.cursor and (pause := region_pauses.current().get(lane.destination)):
-            return Leg(state=LegState.WAITING, reason=f"replication is paused{pause.details}")
+            return DeliveryStatus(
+                state=DeliveryPhase.WAITING, reason=f"the rule {rule.name} is paused"
+            )
+        if position > lane.cursor and (
+            pause := region_pauses.current_pauses().get(lane.destination)
+        ):
+            return DeliveryStatus(
+                state=DeliveryPhase.WAITING, reason=f"replication is paused{pause.details}"
+            )
     if position <= lane.cursor:
-        return Leg(state=LegState.DELIVERED)
-    return Leg(
-        state=LegState.WAITING,
+        return DeliveryStatus(state=DeliveryPhase.DELIVERED)
+    return DeliveryStatus(
+        state=DeliveryPhase.WAITING,
         attempts=lane.attempts,
         reason=_LANE_STATES.get(LaneState(lane.state), lane.last_error),
         cause=_cause_of(lane),
-        next_attempt_ms=_next_ms(lane, lane.next_attempt_at),
+        next_attempt_ms=_next_attempt_ms(lane, lane.next_attempt_at),
     )
 
 
@@ -213,7 +221,7 @@ def _cause_of(lane: Lane) -> str:
     return Cause.UNREACHABLE.value if cause is Outcome.OK else cause.value
 
 
-def _next_ms(lane: Lane, planned_at: datetime | None) -> int:
+def _next_attempt_ms(lane: Lane, planned_at: datetime | None) -> int:
     """Return when a lane sends again, in ms since 1970: not before its link is tried; 0 for now."""
     breaker = link_breakers.get(link_breakers.lane_key(lane))
     is_open = breaker.effective_state(clock.now()) is not BreakerState.CLOSED
@@ -260,7 +268,7 @@ def _describe_error(error: PeerError) -> str:
     return "it sent an unexpected answer" if isinstance(error, BrokenAnswer) else error.message
 
 
-def answer_region(region: str, query: Mapping[str, object]) -> dict[str, object]:
+def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, object]:
     """Return what a remote region may know of a key here.
 
     It learns what is served in a bucket that came from it or goes there. Of another bucket that
@@ -273,14 +281,14 @@ def answer_region(region: str, query: Mapping[str, object]) -> dict[str, object]
     if not isinstance(account, str | None):
         raise ValueError("An account is a name.")
     if isinstance(name, str) and incarnation is None:
-        bucket = destination_buckets.destination(region, name, str(UUID(int=0)), account or "")
+        bucket = destination_buckets.find_destination(region, name, str(UUID(int=0)), account or "")
         return {"versioning": None if bucket is None else bucket.versioning}
     key, version_id = query.get("key"), query.get("version_id")
     if not isinstance(key, str) or not isinstance(version_id, str | None):
         raise ValueError("Name an incarnation, a key, and a version or null.")
     incarnation = str(UUID(str(incarnation)))
     if isinstance(name, str):
-        bucket = destination_buckets.destination(region, name, incarnation, account or "")
+        bucket = destination_buckets.find_destination(region, name, incarnation, account or "")
     else:
         # An earlier release names only the incarnation.
         bucket = selectors.find_incarnation(incarnation)
@@ -290,7 +298,7 @@ def answer_region(region: str, query: Mapping[str, object]) -> dict[str, object]
         entry = entry_of(bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id))
     else:
         entry = _newest_from(region, bucket, key, version_id)
-    return {"served": None if entry is None else served_of(entry).to_json()}
+    return {"served": None if entry is None else served_version_of(entry).to_json()}
 
 
 def _newest_from(region: str, bucket: Bucket, key: str, version_id: str | None) -> Entry | None:
@@ -300,7 +308,7 @@ def _newest_from(region: str, bucket: Bucket, key: str, version_id: str | None) 
     return next((entry for entry in theirs if version_id in (None, entry.version_id)), None)
 
 
-def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
+def unversioned_regions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
     """Return the regions whose destination bucket has no versioning, and the unreachable ones.
 
     A bucket that is not there yet is made by the first change, with the versioning of its source.
@@ -332,23 +340,23 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     rows = BucketReplicationConfig.in_effect.select_related("region")
     rules = sort_by_priority(row.to_rule() for row in rows)
     explained = [] if entry is None else _explain(rules, entry, bucket)
-    poll = RegionPoll(_region_questions(bucket, question, rules, explained))
+    poll = RegionPoll(_region_queries(bucket, question, rules, explained))
     reports: dict[str, Json] = {identity.load().node_id: local_report(question)}
     reports |= _reports_of_members(question)
     node_ids = [node.node_id for node in cluster_selectors.registered()]
-    members = [_answer(node_id, reports.get(node_id, SILENT)) for node_id in node_ids]
-    regions = [_answer(name, report) for name, report in sorted(poll.answers().items())]
+    members = [_parse_report(node_id, reports.get(node_id, NO_RESPONSE)) for node_id in node_ids]
+    regions = [_parse_report(name, report) for name, report in sorted(poll.answers().items())]
     events = [event for report in reports.values() for event in _readable_events(report)]
     wanted = {rule.region for rule in explained if rule.is_chosen}
     versions = quorum_reads.entries_of(bucket, question.key)
-    arrived = None if entry is None else version_status.of_version(bucket.name, entry)
+    arrived = None if entry is None else version_status.replication_status(bucket.name, entry)
     report = {
         **asdict(question),
         "verdict": verdict(
             members,
             [answer for answer in regions if answer.name in wanted or answer.served],
-            known=[served_of(version) for version in versions],
-            legs=legs_of(newest(members), events),
+            known=[served_version_of(version) for version in versions],
+            legs=deliveries_by_region(newest_version(members), events),
             now_ms=clock.now_ms(),
         ),
         "status": "" if arrived is None else arrived.status.value,
@@ -368,10 +376,10 @@ def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explai
     region = "another region" if version_status.is_replica(entry) else own
     event = entries.event_from_entry(entry, bucket, origin_region=region)
     retention_seconds = settings.RS3GW_EVENT_RETENTION_SECONDS
-    return explain(rules, event, own_region=own, retention_seconds=retention_seconds)
+    return explain_rules(rules, event, own_region=own, retention_seconds=retention_seconds)
 
 
-def _region_questions(
+def _region_queries(
     bucket: Bucket, question: TraceQuery, rules: Iterable[Rule], explained: Iterable[Explained]
 ) -> dict[str, Json]:
     """Return what to ask each region that a rule of the bucket names; no other is asked."""
@@ -384,23 +392,25 @@ def _region_questions(
         rule.region: {
             "bucket": rule.target_bucket,
             "account": bucket.owner,
-            "incarnation": route_of(rule, settings.RS3GW_REGION).incarnation(incarnation),
-            "key": new_key(question.key, rule),
+            "incarnation": bucket_mapping(rule, settings.RS3GW_REGION).incarnation(incarnation),
+            "key": destination_key(question.key, rule),
             "version_id": question.version_id,
         }
         for rule in ours
     }
 
 
-def _answer(name: str, report: Json | str) -> Answer:
+def _parse_report(name: str, report: Json | str) -> KeyReport:
     """Parse the answer of a node or region, which may be malformed."""
     if isinstance(report, str):
-        return Answer(name=name, problem=report, can_answer=report != NOT_RS3GW)
+        return KeyReport(name=name, problem=report, can_answer=report != NOT_RS3GW)
     try:
         served = report["served"]
-        return Answer(name=name, served=None if served is None else Served.from_json(served))
+        return KeyReport(
+            name=name, served=None if served is None else ServedVersion.from_json(served)
+        )
     except (ValueError, TypeError, KeyError, AttributeError):
-        return Answer(name=name, problem=UNREADABLE)
+        return KeyReport(name=name, problem=UNREADABLE)
 
 
 def _readable_events(report: Json) -> list[Json]:
@@ -411,20 +421,20 @@ def _readable_events(report: Json) -> list[Json]:
 
 
 def _version_json(entry: Entry) -> dict[str, Any]:
-    return served_of(entry).to_json() | {
+    return served_version_of(entry).to_json() | {
         "is_latest": entry.is_latest,
         "written_at": entry.last_modified.isoformat(),
         "written_by": entry.as_written().origin_node,
     }
 
 
-def _place_json(answer: Answer) -> dict[str, Any]:
+def _place_json(answer: KeyReport) -> dict[str, Any]:
     served = None if answer.served is None else answer.served.to_json()
     return {"name": answer.name, "problem": answer.problem, "served": served}
 
 
 def _body_counts(
-    answer: Answer, reports: Mapping[str, Json], entry: Entry | None
+    answer: KeyReport, reports: Mapping[str, Json], entry: Entry | None
 ) -> dict[str, Any]:
     """Return whether a member should hold the bytes, and how many of the bodies it has."""
     counts = reports.get(answer.name, {}).get("bodies")

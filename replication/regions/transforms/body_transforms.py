@@ -83,7 +83,7 @@ def _encode(chunks: Iterator[bytes], encoding: str) -> Iterator[bytes]:
 
 
 @lru_cache(maxsize=1)
-def _registered(paths: tuple[str, ...]) -> dict[str, Transform]:
+def _load_transforms(paths: tuple[str, ...]) -> dict[str, Transform]:
     """Return the transforms of these paths by the names of their functions."""
     transforms: dict[str, Transform] = {}
     for path in paths:
@@ -92,7 +92,7 @@ def _registered(paths: tuple[str, ...]) -> dict[str, Transform]:
     return transforms
 
 
-def transformed(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
+def transform_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
     """Return an event as a rule sends it.
 
     Raises:
@@ -100,12 +100,12 @@ def transformed(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
         BodyMissing: No reachable node holds its bytes.
     """
     if rule.transforms:
-        if len(event_rewriting.new_key(event.key, rule).encode()) > KEY_BYTES_MAX:
+        if len(event_rewriting.destination_key(event.key, rule).encode()) > KEY_BYTES_MAX:
             raise TransformFailed(f"its key would have more than {KEY_BYTES_MAX} bytes there")
         steps = event_rewriting.body_steps(rule)
         if steps and event.kind == EventKind.PUT_OBJECT:
             event = _with_new_body(event, steps)
-    return event_rewriting.reshape(event, rule, own_region=settings.RS3GW_REGION)
+    return event_rewriting.rewrite_event(event, rule, own_region=settings.RS3GW_REGION)
 
 
 def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
@@ -113,18 +113,18 @@ def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | Non
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.depends_on_tags():
         return None
     version = _tagged_version(event, rule)
-    return None if version is None else event_rewriting.restoration(version, event.hlc)
+    return None if version is None else event_rewriting.restoration_event(version, event.hlc)
 
 
-def removal_of_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
         version = _tagged_version(event, rule)
-        return None if version is None else event_rewriting.withdrawal(version, event.hlc)
+        return None if version is None else event_rewriting.withdrawal_event(version, event.hlc)
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
     # The write replaces the older copy there, but stays hidden itself.
-    return event_rewriting.withdrawal(event, 0, hides_older=True)
+    return event_rewriting.withdrawal_event(event, 0, hides_older=True)
 
 
 def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
@@ -199,7 +199,7 @@ def _transformed_chunks(
             encoding = wanted
         else:
             name = step["name"]
-            transform = _registered(tuple(settings.RS3GW_TRANSFORMS)).get(name)
+            transform = _load_transforms(tuple(settings.RS3GW_TRANSFORMS)).get(name)
             if transform is None:
                 raise TransformFailed(
                     f"this node has no transform {name!r}: name it in RS3GW_TRANSFORMS"

@@ -13,8 +13,8 @@ from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.transforms.core.policy_rewriting import (
     Renaming,
-    fit,
-    fit_from_unknown_source,
+    rewrite_legacy_policy,
+    rewrite_policy,
 )
 from rs3gw.common import hlc
 from rs3gw.storage import selectors as storage
@@ -25,7 +25,7 @@ _DELETE_KINDS = {
 }
 
 
-def for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def rewrite_for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return a change as a rule sends it, if it is of a policy or a bucket's access list.
 
     Other events are returned as they are. None means that it stays in this region.
@@ -33,18 +33,18 @@ def for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     setting = setting_of(event)
     if setting not in ("policy", "acl"):
         return event
-    rules = _with_others(rule)
+    rules = _with_sibling_rules(rule)
     renaming = _renaming(rules)
     if setting == "acl" and not renaming.other_source:
         return event
-    if _leads_to_original(rule) and not renaming.changes_only_name:
+    if _targets_original_bucket(rule) and not renaming.changes_only_name:
         return None
-    event = replace(event, hlc=_time_of(event, [*rules, *rules_to_same_keys(rule)]))
+    event = replace(event, hlc=_policy_hlc(event, [*rules, *rules_to_same_keys(rule)]))
     if event.kind not in _DELETE_KINDS:
         return event
     payload, field = dict(event.payload), SETTING_NAMES[event.kind][1]
     original = str(payload.pop(field))
-    text = fit(original, renaming).text if setting == "policy" else None
+    text = rewrite_policy(original, renaming).text if setting == "policy" else None
     if text is None:
         # What was copied earlier may allow more.
         return replace(event, kind=_DELETE_KINDS[event.kind], payload=payload)
@@ -67,7 +67,7 @@ def rules_to_same_keys(rule: Rule) -> list[Rule]:
     ]
 
 
-def may_have_opened(rule: Rule) -> bool:
+def may_have_granted_access(rule: Rule) -> bool:
     """Return whether a rule may have sent a policy or an access list under another name."""
     bucket = storage.find_bucket(rule.bucket)
     if bucket is None or bucket.owner != rule.owner or rule.target_bucket == rule.bucket:
@@ -80,19 +80,19 @@ def with_name_of_copy(event: ReplicationEvent) -> ReplicationEvent:
     if event.kind not in _DELETE_KINDS or setting_of(event) != "policy":
         return event
     field = SETTING_NAMES[event.kind][1]
-    text = fit_from_unknown_source(str(event.payload[field]), event.bucket)
+    text = rewrite_legacy_policy(str(event.payload[field]), event.bucket)
     return replace(event, payload={**event.payload, field: text})
 
 
-def notes(rule: Rule) -> tuple[str, ...]:
+def policy_warnings(rule: Rule) -> tuple[str, ...]:
     """Return which parts of its bucket's policy a rule cannot copy, and why; it may be unsaved."""
     bucket = storage.find_bucket(rule.bucket)
     text = None if bucket is None else bucket_writes.get_bucket_setting(bucket, "policy")
     if text is None:
         return ()
-    if _leads_to_original(rule):
+    if _targets_original_bucket(rule):
         return (f"The policy stays here: the bucket in {rule.region} is the original.",)
-    return fit(text, _renaming(_with_others(rule))).notes
+    return rewrite_policy(text, _renaming(_with_sibling_rules(rule))).notes
 
 
 def setting_of(event: ReplicationEvent) -> str:
@@ -124,18 +124,18 @@ def _new_prefix(rule: Rule) -> str:
     return next((str(step.get("to", "")) for step in rule.renames), "")
 
 
-def _with_others(rule: Rule) -> list[Rule]:
+def _with_sibling_rules(rule: Rule) -> list[Rule]:
     """Return a rule, and the other enabled rules from its bucket to its region."""
     others = (one for one in selectors.rules_of(rule.bucket) if one.name != rule.name)
     return [rule, *(one for one in others if one.region == rule.region and one.is_enabled)]
 
 
-def _leads_to_original(rule: Rule) -> bool:
+def _targets_original_bucket(rule: Rule) -> bool:
     bucket = storage.find_bucket(rule.bucket)
     return bucket is not None and bucket.region == rule.region
 
 
-def _time_of(event: ReplicationEvent, rules: Sequence[Rule]) -> int:
+def _policy_hlc(event: ReplicationEvent, rules: Sequence[Rule]) -> int:
     """Return the time of the copy's policy: a little later after each edit of the rules.
 
     The later policy wins there, so it replaces one that was sent unchanged or for earlier rules.

@@ -12,7 +12,7 @@ def _check(name: str, fields: Fields) -> Fields:
     region, _, account = name.partition("/")
     if not region or user_id_problem(account):
         raise ValueError("the name must be REGION/ACCOUNT")
-    return {"buckets": services.check(account=account, **sorted_names(fields, "buckets"))}
+    return {"buckets": services.validate_grant(account=account, **sorted_names(fields, "buckets"))}
 
 
 def _save(change: Change, author: str) -> None:

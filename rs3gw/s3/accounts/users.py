@@ -240,8 +240,8 @@ def delete_user(user: S3User, *, author: str = "") -> None:
             first = abbreviate_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
-    grant_rows.end(account=user.user_id)
-    grant_rows.send(author=author)
+    grant_rows.end_grants_and_claims(account=user.user_id)
+    grant_rows.publish_unsent(author=author)
     register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
 
@@ -278,7 +278,7 @@ def apply_user(name: str, value: registers.Value) -> None:
     if value is None:
         S3User.objects.filter(user_id=name).delete()
         # A paired region or an earlier release deletes an account without its grants.
-        grant_rows.end(account=name)
+        grant_rows.end_grants_and_claims(account=name)
     else:
         created_at = clock.from_ms(int_field(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})

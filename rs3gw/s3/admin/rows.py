@@ -58,7 +58,7 @@ class ObjectRow:
 
 def replication_badges(bucket: Bucket, entry: Entry) -> tuple[ReplicationBadge, ...]:
     """Return the replication state of a version for each region."""
-    arrival = version_status.of_version(bucket.name, entry)
+    arrival = version_status.replication_status(bucket.name, entry)
     if arrival is None or entry.is_delete_marker:
         return ()
     if arrival.status == ArrivalStatus.REPLICA:

@@ -12,7 +12,7 @@ from django.views.decorators.http import require_POST, require_safe
 from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from replication.regions.conflicts import resolving
-from replication.regions.openings.admin import incoming
+from replication.regions.openings.admin import incoming_context
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
@@ -67,7 +67,7 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
         "rollout": resolving.get_rollout(bucket) if "rollout" in request.GET else None,
         "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
-        "incoming": incoming(bucket=bucket.name),
+        "incoming": incoming_context(bucket=bucket.name),
     }
     return respond(request, "s3/settings.html", context)
 

@@ -69,7 +69,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     read_repair.prepare_delete(bucket, key)
     if version_id and request.settings.lock:
         # The version may be locked at the source of an import.
-        read_through.seek(bucket, key, is_stored=True, version_id=version_id)
+        read_through.find_at_source(bucket, key, is_stored=True, version_id=version_id)
     deleted = object_writes.delete_object(
         bucket=bucket,
         key=key,
@@ -147,7 +147,7 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
             authorization.require_action(request, "s3:BypassGovernanceRetention", target)
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
-            read_through.seek(bucket, key, is_stored=True, version_id=version_id)
+            read_through.find_at_source(bucket, key, is_stored=True, version_id=version_id)
         if is_conditional and bucket_consistency.requires_acks(bucket):
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(

@@ -42,7 +42,7 @@ def precheck_condition(request: S3Request, condition: Callable[[Entry | None], N
     """Refuse a write whose condition fails already, before the client sends its bytes."""
     bucket, key = request.bucket, request.target.key
     read_repair.prepare_condition(bucket, key)
-    read_through.seek(bucket, key, is_stored=True)
+    read_through.find_at_source(bucket, key, is_stored=True)
     condition(selectors.find_entry(bucket, key))
 
 

@@ -37,7 +37,7 @@ NOT_MODIFIED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
     if read_through.is_at_source(entry) and not request.served_from:
-        entry = read_through.fetch(request.bucket, entry)
+        entry = read_through.import_on_demand(request.bucket, entry)
     return _object_response(request, entry, with_body=True)
 
 
@@ -89,7 +89,7 @@ def _response_headers(request: S3Request, entry: Entry) -> dict[str, str]:
     else:
         add_object_headers(found, entry)
     add_version_header(found, bucket, entry.version_id)
-    if arrival := version_status.of_version(bucket.name, entry):
+    if arrival := version_status.replication_status(bucket.name, entry):
         found["x-amz-replication-status"] = arrival.status.value
         for region, status in arrival.regions.items():
             found[f"x-rs3gw-replication-{region}"] = status.value

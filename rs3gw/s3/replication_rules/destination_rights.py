@@ -77,10 +77,12 @@ def check_destination_consent(request: S3Request, rules: Sequence[Rule]) -> Cons
     for region in ReplicationRegion.objects.filter(name__in=by_region):
         rule = by_region[region.name]
         if region.kind == RegionKind.S3:
-            if endpoint_buckets.check(bucket.owner, region, rule.target_bucket):
+            if endpoint_buckets.check_bucket_access(bucket.owner, region, rule.target_bucket):
                 consent.claiming.append(rule)
             continue
-        answer = permission.ask(region.name, bucket=bucket, destination_bucket=rule.target_bucket)
+        answer = permission.request_permission(
+            region.name, bucket=bucket, destination_bucket=rule.target_bucket
+        )
         if answer is None:
             # That region decides when the changes arrive.
             consent.unasked.append(region.name)

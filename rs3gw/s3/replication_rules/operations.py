@@ -14,8 +14,8 @@ from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.grants import endpoint_buckets
 from replication.regions.rules import rule_writes
-from replication.regions.rules.rule_draft import HERE, S3Call
-from replication.regions.tracing.key_trace import without_versions
+from replication.regions.rules.rule_draft import LOCAL_NODE_VARIABLE, S3Call
+from replication.regions.tracing.key_trace import unversioned_regions
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
@@ -59,7 +59,10 @@ def aws_command_of(rule: Rule) -> S3Call:
     role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)
     others = [other for other in selectors.rules_of(rule.bucket) if other.name != rule.name]
     text = put_command(
-        rule.bucket, role, documents_of(sort_by_priority([*others, rule]), stored), node=HERE
+        rule.bucket,
+        role,
+        documents_of(sort_by_priority([*others, rule]), stored),
+        node=LOCAL_NODE_VARIABLE,
     )
     return S3Call(text=text, unsaid=options_missing_in_s3(rule))
 
@@ -103,11 +106,11 @@ def put_replication(request: S3Request) -> HttpResponse:
     consent = destination_rights.check_destination_consent(request, plan.sending)
     unchecked = sorted({*consent.unasked, *_check_versioning(plan)})
     for rule in plan.saves:
-        rule_writes.ask_region(rule, regions[rule.region])
+        rule_writes.negotiate_with_region(rule, regions[rule.region])
     author = request.caller.access_key_id
-    endpoint_buckets.claim_checked(bucket.owner, consent.claiming, author=author)
-    claiming = endpoint_buckets.unclaimed(bucket.owner, rules)
-    endpoint_buckets.claim(bucket.owner, claiming, author=author)
+    endpoint_buckets.claim_if_still_free(bucket.owner, consent.claiming, author=author)
+    claiming = endpoint_buckets.rules_without_claim(bucket.owner, rules)
+    endpoint_buckets.claim_buckets(bucket.owner, claiming, author=author)
     _apply_plan(plan, regions, author=author)
     text = json.dumps({"role": role, "rules": to_json(plan.documents)})
     response = put_setting(request, SETTING, text)
@@ -129,7 +132,7 @@ def _check_rules(plan: Plan, regions: Mapping[str, ReplicationRegion]) -> None:
     """Refuse what the admin and REST would refuse too."""
     replaced = {*plan.removes, *(rule.name for rule in plan.saves)}
     for rule in plan.saves:
-        rule_writes.checked_rule(
+        rule_writes.validate_rule(
             name=rule.name,
             bucket=rule.bucket,
             region=regions[rule.region],
@@ -140,7 +143,7 @@ def _check_rules(plan: Plan, regions: Mapping[str, ReplicationRegion]) -> None:
 
 def _check_versioning(plan: Plan) -> list[str]:
     """Refuse destinations without versioning; return the unreachable regions."""
-    unversioned, unreachable = without_versions([rule for rule in plan.saves if rule.is_enabled])
+    unversioned, unreachable = unversioned_regions([rule for rule in plan.saves if rule.is_enabled])
     if unversioned:
         names = ", ".join(unversioned)
         message = f"Destination bucket must have versioning enabled. It is off in {names}."
@@ -168,8 +171,8 @@ def _apply_plan(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author:
 def delete_replication(request: S3Request) -> HttpResponse:
     """Delete every rule of the bucket, also those that were made in the admin."""
     bucket, author = request.bucket, request.caller.access_key_id
-    claiming = endpoint_buckets.unclaimed(bucket.owner, selectors.rules_of(bucket.name))
-    endpoint_buckets.claim(bucket.owner, claiming, author=author)
+    claiming = endpoint_buckets.rules_without_claim(bucket.owner, selectors.rules_of(bucket.name))
+    endpoint_buckets.claim_buckets(bucket.owner, claiming, author=author)
     for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name):
         rule_writes.delete_rule(rule=row, author=author)
     if SETTING in bucket_settings.for_bucket(bucket).texts:

@@ -12,7 +12,7 @@ from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
-from replication.regions.s3_endpoints.errors import is_unsupported, translated
+from replication.regions.s3_endpoints.errors import is_unsupported, translate_errors
 from replication.repair.healing.body_requests import Paced
 from rs3gw.common import clock
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
@@ -48,10 +48,10 @@ class EndpointStore:
         """Create the bucket if need be, and try to write, read, list and delete."""
         name, data = self.tier.bucket, secrets.token_bytes(64)
         with self._request():
-            if self._connection.creates_buckets and not endpoint_connection.exists(
+            if self._connection.creates_buckets and not endpoint_connection.bucket_exists(
                 self._connection, name
             ):
-                endpoint_connection.make(self._connection, name)
+                endpoint_connection._create_in_accepted_location(self._connection, name)
             try:
                 versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
             except ClientError as error:
@@ -227,7 +227,7 @@ class EndpointStore:
     @contextmanager
     def _request(self) -> Iterator[None]:
         try:
-            with translated(self.tier.endpoint):
+            with translate_errors(self.tier.endpoint):
                 yield
         except (PeerError, EventRefused) as error:
             raise EndpointFailed(error.message) from None

@@ -14,7 +14,7 @@ from django.urls import get_resolver, reverse
 
 from cluster.transport import PeerClient, PeerUnreachable
 from replication.log.writes import object_writes
-from replication.regions.s3_endpoints.endpoint_client import Access, open_client
+from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
 from rs3gw.alerts import webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.audit.models import AuditEntry
@@ -83,7 +83,7 @@ def _python_files(top):
 def test_outgoing_clients_refuse_to_send_while_unconfirmed(settings):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     confirmation.mark_unconfirmed()
-    access = Access(
+    access = EndpointConfig(
         endpoint=f"http://{NOBODY}",
         signing_region="us-east-1",
         addressing="path",

@@ -112,7 +112,7 @@ def web_identity(port, patch):
 
 def s3_endpoint(port, _):
     url, keys = f"https://127.0.0.1:{port}", {"access_key": "a", "secret_key": "s"}
-    access = endpoint_client.Access(
+    access = endpoint_client.EndpointConfig(
         endpoint=url, signing_region="us-east-1", addressing="path", attempts=1, **keys
     )
     endpoint_client.ping(endpoint_client.open_client(access), url, "photos")

@@ -249,7 +249,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     assert "<bdi>node-2</bdi>" in parts["links"]
     answer = {"links": [replace(late, destination="us-east-1").to_json()], "nodes": [2, 3]}
     peers_answer(monkeypatch, LINKS.path, lambda _: answer)
-    topology.ask_links()
+    topology.refresh_link_reports()
     picture = live(console)["map"]
     assert "2 of 3 nodes up" in picture
     assert "eu-west-1 to us-east-1: behind, 7 changes waiting" in picture
@@ -261,10 +261,10 @@ def test_link_report_to_region_includes_only_its_links(console, region, bucket):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     process_state.reset()
-    assert [link[:3] for link in topology.links_answer("eu-west-1")["links"]] == [
+    assert [link[:3] for link in topology.links_response("eu-west-1")["links"]] == [
         ["region", "eu-west-1", "goes"]
     ]
-    assert topology.links_answer("ap-south-1")["links"] == []
+    assert topology.links_response("ap-south-1")["links"] == []
 
 
 def test_sample_object_is_written_to_bucket_with_rule(console, bucket, region):

@@ -42,13 +42,13 @@ def test_rule_with_body_transform_cannot_read_through(bucket, region):
 
 def test_link_report_updates_read_through_sources(bucket, region, monkeypatch):
     rule_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
-    report = topology.links_answer("eu-west-1")
+    report = topology.links_response("eu-west-1")
     peers_answer(monkeypatch, LINKS.path, lambda _: report)
-    topology.ask_links()
-    assert allowed_buckets.sources_of("photos", "root") == ("eu-west-1",)
+    topology.refresh_link_reports()
+    assert allowed_buckets.source_regions("photos", "root") == ("eu-west-1",)
     del report["read_through"]
-    topology.ask_links()
-    assert allowed_buckets.sources_of("photos", "root") == ()
+    topology.refresh_link_reports()
+    assert allowed_buckets.source_regions("photos", "root") == ()
 
 
 def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region, monkeypatch):
@@ -56,8 +56,8 @@ def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
         event = entries.event_from_entry(entry, source, origin_region="eu-west-1")
         answer = {"event": event.to_wire(), "is_being_copied": False}
-        monkeypatch.setattr(region_requests, "ask", lambda *_: answer)
-        return remote_reads.find(["eu-west-1"], bucket, "a", None)[0] is not None
+        monkeypatch.setattr(region_requests, "call_region", lambda *_: answer)
+        return remote_reads.find_remote_version(["eu-west-1"], bucket, "a", None)[0] is not None
 
     assert found_in(bucket)
     assert not found_in(Bucket(name="photos", incarnation="11111111-1111-4111-8111-111111111111"))

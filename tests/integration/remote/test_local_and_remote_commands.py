@@ -164,7 +164,7 @@ def test_jobs_are_controlled(run, bucket):
 
 def test_drills_are_scheduled(run, monkeypatch):
     saved = []
-    monkeypatch.setattr(report_exchange, "partner", lambda _: "eu")
+    monkeypatch.setattr(report_exchange, "require_partner", lambda _: "eu")
     monkeypatch.setattr(drills, "save_schedule", lambda _, one, author: saved.append(one))
     run("drill schedule 7d --rpo-seconds 5 --rto-seconds 2m")
     assert saved == [drills.DrillSchedule(interval_seconds=604_800, rpo_seconds=5, rto_seconds=120)]

@@ -21,7 +21,7 @@ from replication.regions import pairing_keys, region_rows, share_agreements
 from replication.regions.connections import pairing, region_writes
 from replication.regions.connections.pairing import invite_secrets
 from replication.regions.connections.region_writes import S3Options, save_s3_region
-from replication.regions.core.pairing_tokens import Keys
+from replication.regions.core.pairing_tokens import PairingKeys
 from rs3gw.alerts import alert_registers
 from rs3gw.alerts import services as alerts
 from rs3gw.alerts.models import AlertChannel
@@ -68,7 +68,7 @@ def s3(alone):
     region_writes.save_region(
         name="west", endpoints=["http://127.0.0.1:9"], pairing_key="p" * 40, author=""
     )
-    share_agreements.put_pairing("west", Keys("p" * 40, "n" * 40, clock.now_ms()), {}, "")
+    share_agreements.put_pairing("west", PairingKeys("p" * 40, "n" * 40, clock.now_ms()), {}, "")
     pairing.invite_region()
     options = S3Options(access_key="a", secret_key="its secret")
     save_s3_region(name="aws", endpoints=["http://127.0.0.1:9"], options=options)

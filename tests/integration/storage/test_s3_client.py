@@ -9,8 +9,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from replication.log.errors import DestinationRefused
-from replication.regions.s3_endpoints.endpoint_client import Access, open_client
-from replication.regions.s3_endpoints.errors import translated
+from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
+from replication.regions.s3_endpoints.errors import translate_errors
 from rs3gw.common import allowed_addresses
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
@@ -64,7 +64,9 @@ def body_store(url):
 
 
 def region_client(url):
-    return open_client(Access(endpoint=url, signing_region="us-east-1", addressing="path", **KEYS))
+    return open_client(
+        EndpointConfig(endpoint=url, signing_region="us-east-1", addressing="path", **KEYS)
+    )
 
 
 def error_body(code):
@@ -105,7 +107,7 @@ def test_endless_response_is_cut_off(server, settings, status):
     with pytest.raises(BodyStoreDown) as failed:
         list(body_store(server.url).names())
     assert "answers with more than" in failed.value.reason
-    with pytest.raises(DestinationRefused, match="more than"), translated(server.url):
+    with pytest.raises(DestinationRefused, match="more than"), translate_errors(server.url):
         region_client(server.url).list_objects_v2(Bucket="bodies")
 
 

@@ -38,7 +38,7 @@ def _one_thread(monkeypatch):
     monkeypatch.setattr(commit, "run_soon", _commit_at_once)
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
-    monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(compare_and_copy, "RECHECK_DELAY_SECONDS", 0)
     # It watches the file of the test database, which no site uses.
     monkeypatch.setattr(database, "commit_marker", lambda: None)
     get = Expiring.get

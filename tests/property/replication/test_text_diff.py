@@ -7,11 +7,11 @@ from replication.regions.conflicts import core as conflict_choices
 from replication.regions.conflicts.core import (
     KEY_BYTES_MAX,
     Line,
-    difference,
-    folders_of,
+    collapse_unchanged,
+    diff_lines,
     key_for_loser,
-    rule_like,
-    shortened,
+    parent_prefixes,
+    rule_that_picks,
 )
 from rs3gw.storage.core.conflict_preferences import Candidate, choose, parse_rule
 
@@ -20,16 +20,16 @@ texts = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12)
 
 @given(texts, texts)
 def test_both_texts_can_be_recovered_from_diff(old, new):
-    found = difference(old, new)
+    found = diff_lines(old, new)
     assert [line.text for line in found if line.kind != "new"] == old
     assert [line.text for line in found if line.kind != "old"] == new
-    changed = [line for line in shortened(found) if line.kind != "gap"]
+    changed = [line for line in collapse_unchanged(found) if line.kind != "gap"]
     assert [x for x in changed if x.kind != "same"] == [x for x in found if x.kind != "same"]
 
 
 def test_diff_of_one_changed_line_shows_three_lines_of_context():
     old = [str(number) for number in range(20)]
-    found = shortened(difference(old, [*old[:10], "new", *old[11:]]))
+    found = collapse_unchanged(diff_lines(old, [*old[:10], "new", *old[11:]]))
     kinds = ["gap", *["same"] * 3, "old", "new", *["same"] * 3, "gap"]
     assert [line.kind for line in found] == kinds
     assert found[0] == Line("gap", "7")
@@ -37,7 +37,7 @@ def test_diff_of_one_changed_line_shows_three_lines_of_context():
 
 def test_long_text_is_compared_in_bounded_time():
     count = int(conflict_choices.CELLS_MAX**0.5) + 1
-    found = difference(["a", "b"] * count, ["b", "a", "c"] * count)
+    found = diff_lines(["a", "b"] * count, ["b", "a", "c"] * count)
     assert sum(line.kind == "old" for line in found) == 2 * count
 
 
@@ -52,7 +52,7 @@ def test_key_for_losing_version_is_valid_and_distinct(key, number):
 def test_key_for_losing_version_keeps_folder_and_extension():
     assert key_for_loser("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
     assert key_for_loser("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
-    assert folders_of("a/b/c/d/e") == ["a/b/c/d/", "a/b/c/", "a/b/", ""]
+    assert parent_prefixes("a/b/c/d/e") == ["a/b/c/d/", "a/b/c/", "a/b/", ""]
 
 
 @given(
@@ -71,6 +71,6 @@ def test_key_for_losing_version_keeps_folder_and_extension():
 )
 def test_rule_derived_from_a_choice_reproduces_it(values, data):
     chosen = data.draw(st.integers(0, len(values) - 1))
-    rule = rule_like(chosen, values)
+    rule = rule_that_picks(chosen, values)
     if rule:
         assert choose(parse_rule(rule), values) == chosen

@@ -17,7 +17,7 @@ from replication.regions.connections import connecting, pairing
 from replication.regions.connections.connecting import RegionDraft, run_region_test
 from replication.regions.connections.region_writes import S3Options
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
-from replication.regions.core.region_checks import Check, Verdict, worst
+from replication.regions.core.region_checks import Check, Verdict, worst_verdict
 from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
@@ -112,7 +112,7 @@ class ConnectForm(forms.Form):
             kind=RegionKind.S3.value,
             name=data["name"],
             endpoints=tuple(data["endpoints"].split()),
-            options=S3Options.among(filled | {"secret_key": secrets.options.secret_key}),
+            options=S3Options.from_form_values(filled | {"secret_key": secrets.options.secret_key}),
             bucket=data["bucket"],
         )
 
@@ -124,7 +124,7 @@ def connect(request: HttpRequest) -> HttpResponse:
     form = ConnectForm(request.POST or None)
     context: dict[str, Any] = {"title": "Connect a region", "form": form}
     # A secret that was typed stays in the page, encrypted, whatever else is wrong.
-    tried = connecting.open_draft(request.POST.get("tried", ""))
+    tried = connecting.unseal_draft(request.POST.get("tried", ""))
     typed = form.secrets(tried)
     if typed.token or typed.options.secret_key:
         context |= {"tried": typed.seal(), "has_token": bool(typed.token)}
@@ -132,15 +132,15 @@ def connect(request: HttpRequest) -> HttpResponse:
         draft = form.draft(typed)
         try:
             if "save" in request.POST and tried is not None and tried.checks and draft == tried:
-                return _save(request, tried)
-            context |= _outcome(draft, connecting.try_region(draft))
+                return _save_region(request, tried)
+            context |= _test_result_context(draft, connecting.check_draft(draft))
             context["has_changed"] = "save" in request.POST
         except Rs3gwError as error:
             form.add_error(None, error.message)
     return respond(request, "replication/connect.html", context)
 
 
-def _save(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
+def _save_region(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
     region = connecting.add_region(draft, author=request.user.get_username())
     if region.kind == RegionKind.RS3GW:
         # The pairing key can be tested only now that both regions have it.
@@ -149,8 +149,8 @@ def _save(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
     return redirect("admin:replication_replicationregion_change", region.pk)
 
 
-def _outcome(draft: RegionDraft, checks: list[Check]) -> dict[str, Any]:
-    verdict = worst(check.verdict for check in checks)
+def _test_result_context(draft: RegionDraft, checks: list[Check]) -> dict[str, Any]:
+    verdict = worst_verdict(check.verdict for check in checks)
     return {
         "tried": replace(draft, checks=tuple(check.to_json() for check in checks)).seal(),
         "has_token": bool(draft.token),

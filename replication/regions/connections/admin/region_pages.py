@@ -26,13 +26,13 @@ from replication.regions.core.shares import (
     HOMED,
     MEANINGS,
     SHARED_SCOPE,
+    OfferStatus,
     Share,
-    Standing,
     check_shares,
 )
 from replication.regions.grants.admin import grants_table
-from replication.regions.openings.admin import incoming
-from replication.regions.sync_status.rule_states import states
+from replication.regions.openings.admin import incoming_context
+from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text, secret_page, table
 from rs3gw.storage.models import EndpointCapabilities
 
@@ -40,13 +40,13 @@ COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
 GRANTS = ("Accounts that may replicate to it through S3", {"fields": ["grants"]})
-STANDINGS = {
-    Standing.IN_EFFECT: ("In effect", "ok"),
-    Standing.NAME_TAKEN: ("Name taken", "warn"),
-    Standing.LEADS_HERE: ("Applies elsewhere", "off"),
-    Standing.NO_REGION: ("Region not known", "warn"),
-    Standing.OTHER_REGION: ("Another region", "warn"),
-    Standing.CANNOT_WORK: ("Cannot work here", "warn"),
+OFFER_STATUS_BADGES = {
+    OfferStatus.IN_EFFECT: ("In effect", "ok"),
+    OfferStatus.NAME_TAKEN: ("Name taken", "warn"),
+    OfferStatus.LEADS_HERE: ("Applies elsewhere", "off"),
+    OfferStatus.NO_REGION: ("Region not known", "warn"),
+    OfferStatus.OTHER_REGION: ("Another region", "warn"),
+    OfferStatus.CANNOT_WORK: ("Cannot work here", "warn"),
 }
 
 
@@ -135,7 +135,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
             if name in self.fields:
                 self.fields[name].required = False
         if "shares" in self.fields and self.instance.pk:
-            self.initial["shares"] = share_agreements.sharing_with(self.instance.name).shares
+            self.initial["shares"] = share_agreements.sharing_status(self.instance.name).shares
 
     def clean_shares(self) -> list[str]:
         """Check that the chosen settings include those that they depend on."""
@@ -218,7 +218,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="The other region shares")
     def their_shares(self, region: ReplicationRegion) -> str:
-        return ", ".join(share_agreements.sharing_with(region.name).their_shares) or "nothing yet"
+        return ", ".join(share_agreements.sharing_status(region.name).their_shares) or "nothing yet"
 
     @admin.display(description="Received from that region")
     def received(self, region: ReplicationRegion) -> SafeString:
@@ -226,10 +226,10 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             (
                 HOMED[each.offer.share].capitalize(),
                 each.offer.name,
-                badge(*STANDINGS[each.standing]),
+                badge(*OFFER_STATUS_BADGES[each.standing]),
                 long_text(each.reason, 400),
             )
-            for each in share_agreements.sharing_with(region.name).received
+            for each in share_agreements.sharing_status(region.name).received
         ]
         return table(["What", "Name", "Here", "Why, and what to do"], rows, "Nothing.")
 
@@ -260,7 +260,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         """Add what this region refuses from a paired one, and has opened to it."""
         region = kwargs.get("obj")
         if region is not None and region.kind == RegionKind.RS3GW:
-            context["incoming"] = incoming(region=region.name)
+            context["incoming"] = incoming_context(region=region.name)
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:
@@ -328,7 +328,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         """List the region's rules and their backlogs on the confirmation page."""
         region_id = int(object_id) if object_id.isdecimal() else 0
         rules = BucketReplicationConfig.objects.filter(region_id=region_id).select_related("region")
-        by_id = states(rules) if rules else {}
+        by_id = states_by_rule_id(rules) if rules else {}
         rows = [(rule, by_id[rule.pk]) for rule in rules]
         return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})
 

@@ -13,7 +13,7 @@ from replication.regions.connections import pairing
 from replication.regions.connections.api.regions import RegionSerializer
 from replication.regions.connections.pairing import EXPIRES_SECONDS, EXPIRES_SECONDS_MAX
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
-from replication.regions.core.shares import HOMED, MEANINGS, Decided, Share, Standing
+from replication.regions.core.shares import HOMED, MEANINGS, OfferDecision, OfferStatus, Share
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 
@@ -78,11 +78,11 @@ class ReceivedSerializer(Serializer):
 
     kind = serializers.SerializerMethodField()
     name = serializers.CharField(source="offer.name")
-    standing = serializers.ChoiceField(choices=[(s.value, s.value) for s in Standing])
+    standing = serializers.ChoiceField(choices=[(s.value, s.value) for s in OfferStatus])
     reason = serializers.CharField(help_text="Why it is not in effect here, and what to do.")
 
     @extend_schema_field(serializers.ChoiceField(choices=[(k, k) for k in HOMED.values()]))
-    def get_kind(self, decided: Decided) -> str:
+    def get_kind(self, decided: OfferDecision) -> str:
         """Return whether it is a region or a rule."""
         return HOMED[decided.offer.share]
 
@@ -106,7 +106,7 @@ class SharesView(APIView):
     def get(self, request: Request, name: str) -> object:
         """Return the shared settings, and whether those of the other region apply here."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        return share_agreements.sharing_with(region.name)
+        return share_agreements.sharing_status(region.name)
 
     @operation("regions_share", body=SharesSerializer, answer=SharingSerializer)
     def put(self, request: Request, data: Data, name: str) -> Response:
@@ -114,5 +114,5 @@ class SharesView(APIView):
         region = get_object_or_404(ReplicationRegion, name=name)
         author = request.user.get_username()
         problem = share_agreements.share_with_region(region, data["shares"], author=author)
-        sharing = SharingSerializer(share_agreements.sharing_with(name)).data
+        sharing = SharingSerializer(share_agreements.sharing_status(name)).data
         return Response({**sharing, "problem": problem})

@@ -23,7 +23,7 @@ from replication.regions.connections.region_writes import (
     new_pairing_key,
 )
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
-from replication.regions.core.region_checks import Check, Verdict, worst
+from replication.regions.core.region_checks import Check, Verdict, worst_verdict
 from replication.regions.core.shares import ENDPOINTS_MAX
 from replication.regions.pauses import region_pauses
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -257,11 +257,11 @@ class TryRegionView(APIView):
                 kind=RegionKind.S3.value,
                 name=data.get("name", ""),
                 endpoints=tuple(data.get("endpoints", ())),
-                options=S3Options.among(data),
+                options=S3Options.from_form_values(data),
                 bucket=data["bucket"],
             )
-        checks = connecting.try_region(draft)
-        return {"verdict": worst(check.verdict for check in checks), "checks": checks}
+        checks = connecting.check_draft(draft)
+        return {"verdict": worst_verdict(check.verdict for check in checks), "checks": checks}
 
 
 class PauseSerializer(Serializer):
@@ -312,7 +312,7 @@ class ResumeAllView(APIView):
     @extend_schema(request=None, responses=RegionSerializer(many=True))
     def post(self, request: Request) -> Response:
         """Resume replication to all regions."""
-        paused = ReplicationRegion.objects.filter(name__in=region_pauses.current())
+        paused = ReplicationRegion.objects.filter(name__in=region_pauses.current_pauses())
         region_pauses.resume(list(paused), author=request.user.get_username())
         return Response(RegionSerializer(ReplicationRegion.objects.all(), many=True).data)
 

@@ -69,7 +69,7 @@ class Holder:
         )
 
 
-class Way(Enum):
+class AdmissionMode(Enum):
     """How a source's changes reach a bucket here."""
 
     # They make a copy, or reach the copy or the original of that very bucket.
@@ -89,9 +89,9 @@ class Refused:
     reason: str
 
 
-def admit(
+def admit_bucket(
     source: Source, holder: Holder | None, *, sender: str, has_same_accounts: bool, is_known: bool
-) -> Way | Refused:
+) -> AdmissionMode | Refused:
     """Decide about the changes of a bucket in the region `sender`.
 
     Args:
@@ -104,18 +104,20 @@ def admit(
     is_same_owner = holder.owner == source.account
     if is_same_owner and _is_same_bucket(source, holder):
         if has_same_accounts or holder.home_regions == {sender}:
-            return Way.SAME_BUCKET
+            return AdmissionMode.SAME_BUCKET
     elif is_same_owner and has_same_accounts:
-        return Way.OWN_BUCKET
+        return AdmissionMode.OWN_BUCKET
     if holder.is_opened:
-        return Way.OPENED
+        return AdmissionMode.OPENED
     if holder.is_opened_by_policy and has_same_accounts:
-        return Way.BY_POLICY
+        return AdmissionMode.BY_POLICY
     # The reason names no account of this region: the sender's users read it.
     return Refused(f"the bucket {source.name} exists and is not opened to {source.account}")
 
 
-def _admit_new(source: Source, *, has_same_accounts: bool, is_known: bool) -> Way | Refused:
+def _admit_new(
+    source: Source, *, has_same_accounts: bool, is_known: bool
+) -> AdmissionMode | Refused:
     # A copy keeps its name, even if that name was reserved later.
     check = check_bucket_name if is_known else check_new_bucket_name
     if check(source.name) or source.name.endswith(conflict_name("", source.incarnation)):
@@ -124,7 +126,7 @@ def _admit_new(source: Source, *, has_same_accounts: bool, is_known: bool) -> Wa
         return Refused(
             f"an admin there must create the bucket {source.name} and open it to {source.account}"
         )
-    return Way.SAME_BUCKET
+    return AdmissionMode.SAME_BUCKET
 
 
 def _is_same_bucket(source: Source, holder: Holder) -> bool:

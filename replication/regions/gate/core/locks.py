@@ -19,37 +19,37 @@ def is_retained(lock: Lock, now: str) -> bool:
     return bool(lock.get("mode")) and str(lock.get("until", "")) > now
 
 
-def is_held(lock: Lock) -> bool:
+def has_legal_hold(lock: Lock) -> bool:
     return lock.get("hold") == "ON"
 
 
-def is_final(lock: Lock, now: str) -> bool:
+def is_compliance_locked(lock: Lock, now: str) -> bool:
     """Return whether nobody can end a lock before its date."""
     return is_retained(lock, now) and lock["mode"] == COMPLIANCE
 
 
-def describe(lock: Lock, now: str) -> str:
+def describe_lock(lock: Lock, now: str) -> str:
     """Return what locks a version, for people; "" if nothing does."""
     if is_retained(lock, now):
         return f"a {str(lock['mode']).lower()} retention until {str(lock['until'])[:10]}"
-    return "a legal hold" if is_held(lock) else ""
+    return "a legal hold" if has_legal_hold(lock) else ""
 
 
 def is_in_force(name: str, lock: Lock, now: str) -> bool:
     """Return whether the legal hold, or else the retention, protects a version now."""
-    return is_held(lock) if name == LEGAL_HOLD else is_retained(lock, now)
+    return has_legal_hold(lock) if name == LEGAL_HOLD else is_retained(lock, now)
 
 
 def weakens(name: str, lock: Lock, value: Lock) -> bool:
     """Return whether a new legal hold or retention protects less than the one in force."""
     if name == LEGAL_HOLD:
-        return not is_held(value)
+        return not has_legal_hold(value)
     is_as_strict = value.get("mode") in (COMPLIANCE, lock["mode"])
     return not is_as_strict or str(value.get("until", "")) < str(lock["until"])
 
 
-def strictest(stored: Lock, arriving: Lock, now: str) -> dict[str, Any]:
+def strictest_lock(stored: Lock, arriving: Lock, now: str) -> dict[str, Any]:
     """Return the lock of a version that arrives again: it protects no less than the stored one."""
     is_weaker = is_retained(stored, now) and weakens(RETENTION, stored, arriving)
     lock = dict(stored if is_weaker else arriving)
-    return lock | ({"hold": "ON"} if is_held(stored) or is_held(arriving) else {})
+    return lock | ({"hold": "ON"} if has_legal_hold(stored) or has_legal_hold(arriving) else {})

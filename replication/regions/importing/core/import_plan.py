@@ -78,7 +78,7 @@ class Options:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Listed:
+class ListedVersion:
     """A version as its source lists it.
 
     Attributes:
@@ -102,7 +102,7 @@ class Listed:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Held:
+class LocalKeyState:
     """What this region holds of a key.
 
     Attributes:
@@ -115,7 +115,7 @@ class Held:
     mark: Mapping[str, str] = field(default_factory=dict)
 
 
-def next_step(listed: Listed, held: Held | None) -> Step:
+def next_step(listed: ListedVersion, held: LocalKeyState | None) -> Step:
     """Return what to do about the newest version of a key at its source."""
     if held is None:
         return Step.FETCH
@@ -127,8 +127,8 @@ def next_step(listed: Listed, held: Held | None) -> Step:
 
 
 def missing_versions(
-    listed: Sequence[Listed], held: Held | None, marks: Sequence[Mapping[str, str]]
-) -> tuple[Step, Sequence[Listed]]:
+    listed: Sequence[ListedVersion], held: LocalKeyState | None, marks: Sequence[Mapping[str, str]]
+) -> tuple[Step, Sequence[ListedVersion]]:
     """Return which versions of one key are to be fetched; `listed` has the oldest first.
 
     `marks` are those of all versions here that an import brought.
@@ -142,7 +142,7 @@ def missing_versions(
     return Step.FETCH, rest
 
 
-def check_page(page: Sequence[Listed], after: str) -> None:
+def check_page(page: Sequence[ListedVersion], after: str) -> None:
     """Raise `BadListing` if a page does not continue after the key `after`, or is invalid."""
     if len(page) > 2 * LISTED_MAX:
         raise BadListing(f"it listed {len(page)} objects, but only {LISTED_MAX} were requested")
@@ -155,7 +155,7 @@ def check_page(page: Sequence[Listed], after: str) -> None:
         last = one.key
 
 
-def problem_of(key: str) -> str:
+def key_problem(key: str) -> str:
     """Return why a key cannot be stored here, "" when it can."""
     try:
         size_bytes = len(key.encode())
@@ -166,7 +166,7 @@ def problem_of(key: str) -> str:
     return ""
 
 
-def clean_tag(text: object) -> str:
+def normalize_etag(text: object) -> str:
     """Return an entity tag as S3 makes them, "" for any other."""
     tag = str(text or "").strip('"').lower()
     return tag if _TAG.fullmatch(tag) else ""
@@ -177,13 +177,13 @@ def is_md5(tag: str) -> bool:
     return len(tag) == 32
 
 
-def parts_in(tag: str) -> int:
+def part_count_of(tag: str) -> int:
     """Return of how many parts an object was made, as its entity tag tells; 0 for none."""
     match = _TAG.fullmatch(tag)
     return int(match[1] or 0) if match else 0
 
 
-def piece_bytes(size_bytes: int, tag: str, first_bytes: int, size_bytes_max: int) -> int:
+def fetch_part_bytes(size_bytes: int, tag: str, first_bytes: int, size_bytes_max: int) -> int:
     """Return the size of the parts in which an object is fetched; 0 for a single request.
 
     Parts of their first size give the copy the entity tag of its source.
@@ -194,7 +194,7 @@ def piece_bytes(size_bytes: int, tag: str, first_bytes: int, size_bytes_max: int
         first_bytes: Size of its first part there; 0 when the source does not tell.
         size_bytes_max: Largest part that can be stored here.
     """
-    count = parts_in(tag)
+    count = part_count_of(tag)
     is_even = first_bytes > 0 and -(-size_bytes // first_bytes) == count
     if is_even and first_bytes <= size_bytes_max and (count == 1 or first_bytes >= PART_BYTES_MIN):
         return first_bytes
@@ -203,7 +203,7 @@ def piece_bytes(size_bytes: int, tag: str, first_bytes: int, size_bytes_max: int
     return max(min(WHOLE_BYTES_MAX, size_bytes_max), -(-size_bytes // PARTS_MAX))
 
 
-def clean_text(value: object) -> str:
+def decode_header_value(value: object) -> str:
     """Return the value of a header as text: what was encoded for the wire is decoded."""
     text = str(value or "")
     with contextlib.suppress(UnicodeError):
@@ -217,7 +217,7 @@ def clean_text(value: object) -> str:
 def clean_metadata(found: Mapping[str, object], own_name: str) -> dict[str, str] | None:
     """Return the metadata of an object without that of rs3gw; None if it is too much to store."""
     made = {
-        name.lower(): clean_text(text)
+        name.lower(): decode_header_value(text)
         for name, text in found.items()
         if _HEADER_NAME.fullmatch(name) and name.lower() != own_name
     }
@@ -226,7 +226,7 @@ def clean_metadata(found: Mapping[str, object], own_name: str) -> dict[str, str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Found:
+class SourceObject:
     """An object at its source.
 
     Attributes:
@@ -235,7 +235,7 @@ class Found:
         lock: Its retention and legal hold, as in `ObjectHeaders`.
     """
 
-    listed: Listed
+    listed: ListedVersion
     headers: ObjectHeaders
     has_md5: bool = True
     is_encrypted: bool = False

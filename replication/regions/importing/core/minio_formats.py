@@ -17,7 +17,7 @@ from cryptography.exceptions import InvalidTag, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
-from replication.regions.importing.core.import_plan import Listed
+from replication.regions.importing.core.import_plan import ListedVersion
 from rs3gw.storage.core.objects import NULL_VERSION
 
 # MinIO stores the key `a` in the file `a/xl.meta`, and `a/` in `a__XLDIR__/xl.meta`.
@@ -61,12 +61,12 @@ def _decrypt(cipher: AESGCM | ChaCha20Poly1305, nonce: bytes, data: bytes) -> by
     return bytes(plain)
 
 
-def pattern_of(key: str) -> str:
+def metadata_glob(key: str) -> str:
     """Return the glob pattern for the metadata file of a key."""
     return _escaped_path(key) + _META_FILE
 
 
-def patterns_below(key: str) -> list[str]:
+def metadata_globs_below(key: str) -> list[str]:
     """Return the glob patterns for the metadata files of all keys that begin with `key/`."""
     path = _escaped_path(key)
     if not set(key) & set("[\\"):
@@ -81,7 +81,9 @@ def _escaped_path(key: str) -> str:
     return re.sub(r"[*?\[ ]|(?<=\.)\.", r"[\g<0>]", path.replace("\\", "\\\\"))
 
 
-def versions_in(response: bytes, bucket: str, prefix: str) -> dict[str, list[Listed]]:
+def parse_inspect_response(
+    response: bytes, bucket: str, prefix: str
+) -> dict[str, list[ListedVersion]]:
     """Return the versions of each key in a response to `inspect-data`, the oldest first.
 
     They have no entity tag and no size. Every drive has a copy of a key's file; a version counts if
@@ -93,7 +95,7 @@ def versions_in(response: bytes, bucket: str, prefix: str) -> dict[str, list[Lis
     if response[:1] != b"\1":
         raise ValueError("unknown format")
     plain = _decrypt(AESGCM(response[1:33]), bytes(8), response[33:])
-    copies: dict[str, list[list[Listed]]] = defaultdict(list)
+    copies: dict[str, list[list[ListedVersion]]] = defaultdict(list)
     try:
         with zipfile.ZipFile(io.BytesIO(plain)) as archive:
             if sum(one.file_size for one in archive.infolist()) > _UNPACKED_BYTES_MAX:
@@ -104,10 +106,10 @@ def versions_in(response: bytes, bucket: str, prefix: str) -> dict[str, list[Lis
                 if one.filename.endswith(_META_FILE):
                     key = _key_of(one.filename, bucket, prefix)
                     with archive.open(one) as file:
-                        copies[key].append(_versions(file, key))
+                        copies[key].append(_parse_versions(file, key))
     except (zipfile.BadZipFile, zlib.error, struct.error, EOFError, RuntimeError, TypeError):
         raise ValueError("unknown format") from None
-    return {key: _agreed(lists) for key, lists in copies.items()}
+    return {key: _majority_versions(lists) for key, lists in copies.items()}
 
 
 def _key_of(path: str, bucket: str, prefix: str) -> str:
@@ -117,28 +119,28 @@ def _key_of(path: str, bucket: str, prefix: str) -> str:
     return name.removesuffix(_FOLDER_SUFFIX) + "/" if name.endswith(_FOLDER_SUFFIX) else name
 
 
-def _agreed(copies: list[list[Listed]]) -> list[Listed]:
+def _majority_versions(copies: list[list[ListedVersion]]) -> list[ListedVersion]:
     counts = Counter(one for versions in copies for one in reversed(versions))
     agreed = [one for one, count in counts.items() if 2 * count >= len(copies)]
     return sorted(agreed, key=lambda one: one.modified_ms)
 
 
-def _versions(file: IO[bytes], key: str) -> list[Listed]:
+def _parse_versions(file: IO[bytes], key: str) -> list[ListedVersion]:
     """Return the versions in a metadata file of format 1.3, the newest first."""
     if file.read(8) != b"XL2 \1\0\3\0":
         raise ValueError("unknown format of xl.meta")
-    index = io.BytesIO(_bytes(file))
-    _, _, count = (_number(index) for _ in range(3))
+    index = io.BytesIO(_read_bytes(file))
+    _, _, count = (_read_int(index) for _ in range(3))
     versions = []
     for _ in range(count):
         # The header is an array, and the details follow it.
-        header = io.BytesIO(_bytes(index)[1:])
-        _bytes(index)
-        version_id, modified_ns = UUID(bytes=_bytes(header)), _number(header)
-        _signature, kind, flags = _bytes(header), _number(header), _number(header)
+        header = io.BytesIO(_read_bytes(index)[1:])
+        _read_bytes(index)
+        version_id, modified_ns = UUID(bytes=_read_bytes(header)), _read_int(header)
+        _signature, kind, flags = _read_bytes(header), _read_int(header), _read_int(header)
         if not flags & _IS_FREE:
             versions.append(
-                Listed(
+                ListedVersion(
                     key=key,
                     version_id=str(version_id) if version_id.int else NULL_VERSION,
                     is_delete=kind == _DELETE_MARKER,
@@ -148,13 +150,13 @@ def _versions(file: IO[bytes], key: str) -> list[Listed]:
     return versions
 
 
-def _number(stream: IO[bytes]) -> int:
+def _read_int(stream: IO[bytes]) -> int:
     """Read an integer of MessagePack."""
     first = _unpack(stream, "B")
     return first if first < 0x80 else _unpack(stream, _NUMBERS.get(first, ""))
 
 
-def _bytes(stream: IO[bytes]) -> bytes:
+def _read_bytes(stream: IO[bytes]) -> bytes:
     """Read a byte string of MessagePack."""
     length = _unpack(stream, _LENGTHS.get(_unpack(stream, "B"), ""))
     data = stream.read(min(length, _INDEX_BYTES_MAX))

@@ -7,7 +7,7 @@ them, whenever they arrive.
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 
-from replication.regions.importing.core.import_plan import Listed
+from replication.regions.importing.core.import_plan import ListedVersion
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry
 
 
@@ -15,39 +15,43 @@ def is_imported(entry: Entry) -> bool:
     return "etag" in entry.headers.imported
 
 
-def rank(entry: Entry) -> tuple[bool, float]:
+def version_sort_key(entry: Entry) -> tuple[bool, float]:
     """Return the sort key of a version within its key; the greatest is the current version."""
     return not is_imported(entry), entry.last_modified.timestamp()
 
 
-def by_id(entries: Iterable[Entry]) -> dict[str, Entry]:
+def entries_by_version_id(entries: Iterable[Entry]) -> dict[str, Entry]:
     """Return the value that counts for each version id: a client's write beats the import's."""
     ordered = sorted(entries, key=lambda entry: (not is_imported(entry), entry.hlc))
     return {entry.version_id: entry for entry in ordered}
 
 
-def in_order(entries: Iterable[Entry]) -> list[Entry]:
+def ordered_live_versions(entries: Iterable[Entry]) -> list[Entry]:
     """Return the versions that are not deleted, in the order that they should have."""
-    live = [entry for entry in by_id(entries).values() if not entry.is_tombstone]
-    return sorted(live, key=lambda entry: (rank(entry), entry.hlc))
+    live = [entry for entry in entries_by_version_id(entries).values() if not entry.is_tombstone]
+    return sorted(live, key=lambda entry: (version_sort_key(entry), entry.hlc))
 
 
-def misplaced(entries: Sequence[Entry]) -> list[Entry]:
+def out_of_order_versions(entries: Sequence[Entry]) -> list[Entry]:
     """Return what must be written again, in this order, to put the versions of a key in order."""
     if not any(map(is_imported, entries)):
         return []
     last = {entry.version_id: entry for entry in sorted(entries, key=lambda entry: entry.hlc)}
     stored = iter(sorted(last.values(), key=lambda entry: entry.hlc))
-    wanted = in_order(entries)
+    wanted = ordered_live_versions(entries)
     # `in` consumes the iterator, so this counts the versions that are in order already.
     placed = len(list(takewhile(lambda entry: entry in stored, wanted)))
     # The import may have raced with a delete on another node.
-    deletes = [e for e in by_id(entries).values() if e.is_tombstone and e != last[e.version_id]]
+    deletes = [
+        e
+        for e in entries_by_version_id(entries).values()
+        if e.is_tombstone and e != last[e.version_id]
+    ]
     return deletes + wanted[placed:]
 
 
-def is_missing(listed: Listed, local: Mapping[str, Entry]) -> bool:
-    """Return whether a version of the source is to be fetched; `local` is from `by_id`."""
+def is_missing(listed: ListedVersion, local: Mapping[str, Entry]) -> bool:
+    """Return whether a source version must be fetched; `local` is from `entries_by_version_id`."""
     entry = local.get(listed.version_id)
     if entry is None:
         return True
@@ -60,7 +64,11 @@ def is_missing(listed: Listed, local: Mapping[str, Entry]) -> bool:
     return age > 0 or (age == 0 and entry.headers.imported["etag"] != listed.mark["etag"])
 
 
-def gone(listed: Iterable[Listed], entries: Iterable[Entry]) -> list[Entry]:
+def deleted_at_source(listed: Iterable[ListedVersion], entries: Iterable[Entry]) -> list[Entry]:
     """Return the imported versions that the source no longer lists."""
     listed_ids = {one.version_id for one in listed}
-    return [e for e in in_order(entries) if is_imported(e) and e.version_id not in listed_ids]
+    return [
+        e
+        for e in ordered_live_versions(entries)
+        if is_imported(e) and e.version_id not in listed_ids
+    ]

@@ -107,7 +107,7 @@ class RegionFacts:
     only_there: Mapping[str, int]
 
 
-def without_nodes(gone: Collection[str], region: RegionFacts) -> Outage:
+def predict_node_outage(gone: Collection[str], region: RegionFacts) -> Outage:
     """Predict an outage of these members."""
     left = region.reachable - set(gone)
     has_majority = region.electorate.is_reached(left)
@@ -119,7 +119,7 @@ def without_nodes(gone: Collection[str], region: RegionFacts) -> Outage:
             refusing.append(bucket.name)
         elif bucket.mode == ReplicationMode.SYNCHRONOUS and not has_all:
             (degrading if bucket.degrade_after_seconds else refusing).append(bucket.name)
-    single, unreadable = _copies(left, region)
+    single, unreadable = _single_and_unreadable(left, region)
     return Outage(
         nodes=tuple(sorted(gone)),
         has_majority=has_majority,
@@ -131,7 +131,7 @@ def without_nodes(gone: Collection[str], region: RegionFacts) -> Outage:
     )
 
 
-def _copies(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
+def _single_and_unreadable(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
     single, unreadable = Load(), Load()
     for shard, load in region.shards.items():
         holders = region.plan.holders(_SHARD_NAME.format(shard), region.replication_factor)
@@ -143,7 +143,7 @@ def _copies(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
     return single, unreadable
 
 
-def without_region(backlog: Backlog, *, lasts_seconds: float) -> RegionOutage:
+def predict_region_outage(backlog: Backlog, *, lasts_seconds: float) -> RegionOutage:
     """Predict an outage of a region, given its present backlog."""
     written = backlog.written_bytes_per_second
     missing_bytes = backlog.size_bytes + int(written * lasts_seconds)

@@ -71,17 +71,17 @@ class Facts:
 def effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
     """Return what a step does, the most harmful first."""
     order = ("bad", "warn", "info", "ok")
-    return tuple(sorted(_TELL[step](facts), key=lambda effect: order.index(effect.tone)))
+    return tuple(sorted(_EFFECTS_BY_STEP[step](facts), key=lambda effect: order.index(effect.tone)))
 
 
-def _leave(facts: Facts) -> Iterator[Effect]:
+def _leave_effects(facts: Facts) -> Iterator[Effect]:
     if not facts.members:
         yield Effect("bad", "This is the only node: its data will no longer be available.")
         return
-    yield from _copies(facts)
-    yield from _quorum(facts)
-    yield _moved(facts, "to the others first")
-    yield from _room(facts)
+    yield from _copy_count_effects(facts)
+    yield from _quorum_effects(facts)
+    yield _data_move_effect(facts, "to the others first")
+    yield from _disk_space_effects(facts)
     yield Effect(
         "ok",
         (
@@ -91,13 +91,13 @@ def _leave(facts: Facts) -> Iterator[Effect]:
     )
 
 
-def _remove(facts: Facts) -> Iterator[Effect]:
+def _remove_effects(facts: Facts) -> Iterator[Effect]:
     lost = facts.outage.only_there.get(facts.node_id, 0)
     if lost:
         changes = "1 change exists" if lost == 1 else f"{lost:,} changes exist"
         yield Effect("bad", f"{changes} only on this node's disk.")
     if facts.awaited_by:
-        names = _named(facts.awaited_by, "nodes")
+        names = _format_names(facts.awaited_by, "nodes")
         yield Effect(
             "bad",
             f"{names} can then join without it. Changes that only this node and other lost nodes "
@@ -105,15 +105,17 @@ def _remove(facts: Facts) -> Iterator[Effect]:
         )
     unreadable = facts.outage.unreadable
     if unreadable.bodies:
-        yield Effect("bad", f"{_load(unreadable)} cannot be read: no node that answers has a copy.")
-    yield from _copies(facts)
-    yield from _quorum(facts)
-    yield _moved(facts, "between the others, to replace its copies")
-    yield from _room(facts)
+        yield Effect(
+            "bad", f"{_format_load(unreadable)} cannot be read: no node that answers has a copy."
+        )
+    yield from _copy_count_effects(facts)
+    yield from _quorum_effects(facts)
+    yield _data_move_effect(facts, "between the others, to replace its copies")
+    yield from _disk_space_effects(facts)
     yield Effect("info", f"If {facts.node_id} comes back, it is refused until it joins again.")
 
 
-def _resume(facts: Facts) -> Iterator[Effect]:
+def _resume_effects(facts: Facts) -> Iterator[Effect]:
     yield Effect("ok", f"{facts.node_id} stays a member and accepts new data again.")
     yield Effect(
         "info",
@@ -121,22 +123,24 @@ def _resume(facts: Facts) -> Iterator[Effect]:
     )
 
 
-def _rebuild(facts: Facts) -> Iterator[Effect]:
-    yield Effect("info", f"The node checks that {_load(facts.held)} are on its disk.")
-    known = f", {_load(facts.missing)} as far as is known now" if facts.missing.bodies else ""
+def _rebuild_effects(facts: Facts) -> Iterator[Effect]:
+    yield Effect("info", f"The node checks that {_format_load(facts.held)} are on its disk.")
+    known = (
+        f", {_format_load(facts.missing)} as far as is known now" if facts.missing.bodies else ""
+    )
     yield Effect("info", f"Missing objects are fetched from the other nodes{known}.")
     yield Effect("ok", "Reads and writes continue. You can pause the job.")
 
 
-_TELL = {
-    Step.LEAVE: _leave,
-    Step.REMOVE: _remove,
-    Step.RESUME: _resume,
-    Step.REBUILD: _rebuild,
+_EFFECTS_BY_STEP = {
+    Step.LEAVE: _leave_effects,
+    Step.REMOVE: _remove_effects,
+    Step.RESUME: _resume_effects,
+    Step.REBUILD: _rebuild_effects,
 }
 
 
-def _copies(facts: Facts) -> Iterator[Effect]:
+def _copy_count_effects(facts: Facts) -> Iterator[Effect]:
     after = facts.copies_after
     if after >= facts.copies_before:
         kept = "its copy" if after == 1 else f"its {after} copies"
@@ -148,7 +152,7 @@ def _copies(facts: Facts) -> Iterator[Effect]:
     yield Effect(tone, f"{buckets} from {facts.copies_before} copies of each object to {left}.")
 
 
-def _quorum(facts: Facts) -> Iterator[Effect]:
+def _quorum_effects(facts: Facts) -> Iterator[Effect]:
     needed = majority(facts.members)
     spare = facts.answering - needed
     counted = f"A majority is then {needed} of {facts.members}"
@@ -162,10 +166,10 @@ def _quorum(facts: Facts) -> Iterator[Effect]:
     refusing = facts.outage.refusing
     if refusing:
         word = "refuses" if len(refusing) == 1 else "refuse"
-        yield Effect("bad", f"{_named(refusing)} {word} writes.")
+        yield Effect("bad", f"{_format_names(refusing)} {word} writes.")
 
 
-def _moved(facts: Facts, where: str) -> Effect:
+def _data_move_effect(facts: Facts, where: str) -> Effect:
     if not facts.moved.bodies:
         return Effect("ok", "No data has to move.")
     size = format_bytes(facts.moved.size_bytes)
@@ -173,7 +177,7 @@ def _moved(facts: Facts, where: str) -> Effect:
     return Effect("info", f"{size} move {where}{time}.")
 
 
-def _room(facts: Facts) -> Iterator[Effect]:
+def _disk_space_effects(facts: Facts) -> Iterator[Effect]:
     gets: dict[str, int] = {}
     for move in facts.moves:
         gets[move.taker] = gets.get(move.taker, 0) + move.load.size_bytes
@@ -187,11 +191,11 @@ def _room(facts: Facts) -> Iterator[Effect]:
             )
 
 
-def _load(load: Load) -> str:
+def _format_load(load: Load) -> str:
     word = "body" if load.bodies == 1 else "bodies"
     return f"{load.bodies:,} {word} ({format_bytes(load.size_bytes)})"
 
 
-def _named(names: Sequence[str], things: str = "buckets") -> str:
+def _format_names(names: Sequence[str], things: str = "buckets") -> str:
     more = len(names) - NAMED_MAX
     return ", ".join(names[:NAMED_MAX]) + (f" and {more} more {things}" if more > 0 else "")

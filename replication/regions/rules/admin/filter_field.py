@@ -66,10 +66,10 @@ def editors_context(value: Any) -> dict[str, Any]:
     """Return the context of both editors for posted lines, posted text or a stored filter."""
     if isinstance(value, Conditions):
         listed: Conditions | None = value
-        text = _as_text(value)
+        text = _conditions_to_json(value)
     else:
         text = value if isinstance(value, str) else json.dumps(value or {}, ensure_ascii=False)
-        listed = _as_list(text)
+        listed = _parse_conditions(text)
     blank = Condition(Subject.KEY, "")
     return {
         "lines": [*(listed.items if listed else ()), blank],
@@ -82,7 +82,7 @@ def editors_context(value: Any) -> dict[str, Any]:
     }
 
 
-def _as_list(text: str) -> Conditions | None:
+def _parse_conditions(text: str) -> Conditions | None:
     try:
         return conditions_of(
             ReplicationFilter.from_json(with_numbers("filter", read_json(text or "{}")))
@@ -91,7 +91,7 @@ def _as_list(text: str) -> Conditions | None:
         return None
 
 
-def _as_text(lines: Conditions) -> str:
+def _conditions_to_json(lines: Conditions) -> str:
     try:
         return json.dumps(filter_of(lines).to_json(), ensure_ascii=False)
     except BadCondition:

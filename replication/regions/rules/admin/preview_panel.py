@@ -17,7 +17,7 @@ from replication.regions.rules.admin.filter_field import FilterWidget, editors_c
 from replication.regions.rules.core.filter_conditions import Conditions
 from replication.regions.rules.core.rule_wording import SINCE
 from replication.regions.rules.rule_draft import parse_tags, preview_draft
-from replication.regions.sync_status.rule_states import states
+from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common import clock, hlc
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
@@ -51,7 +51,7 @@ class RulePreviewMixin(AdminMixin):
         parts = [
             render_to_string("replication/_rule_preview.html", context),
             render_to_string("replication/_rule_details.html", {**context, "is_apart": True}),
-            _other_editor(request),
+            _render_inactive_editor(request),
         ]
         return HttpResponse("".join(parts))
 
@@ -61,7 +61,7 @@ class RulePreviewMixin(AdminMixin):
         """Add why the destination refuses the saved rule's changes, if it does."""
         saved = self.get_object(request, context.get("object_id") or "0")
         if saved is not None:
-            context["refusal"] = states([saved])[saved.pk].refusal
+            context["refusal"] = states_by_rule_id([saved])[saved.pk].refusal
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
@@ -113,7 +113,7 @@ def label_of(name: str) -> str:
 def _rule_of(form: Any) -> Rule:
     """Return the rule that a form asks for, or raise `ControlError`."""
     row = form.instance
-    rule, _ = rule_writes.checked_rule(
+    rule, _ = rule_writes.validate_rule(
         name=row.name or NEW_NAME, bucket=row.bucket, region=row.region, **row.to_rule().options()
     )
     if form.cleaned_data.get("copies_existing"):
@@ -121,7 +121,7 @@ def _rule_of(form: Any) -> Rule:
     return replace(rule, since_hlc=row.since_hlc or hlc.pack(clock.now_ms()))
 
 
-def _other_editor(request: HttpRequest) -> str:
+def _render_inactive_editor(request: HttpRequest) -> str:
     """Render the filter's inactive editor with the value of the active one."""
     widget = FilterWidget()
     if widget.value_omitted_from_data(request.POST, request.FILES, "filter"):

@@ -15,7 +15,7 @@ from replication.log.errors import ObjectsLeave
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_revisions
 from replication.regions.rules.admin.preview_panel import label_of
-from replication.regions.rules.core.rule_wording import SINCE, Change, changes, format_option
+from replication.regions.rules.core.rule_wording import SINCE, Change, format_option, option_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
@@ -40,7 +40,7 @@ class RuleHistoryMixin(AdminMixin):
         if not self.has_view_permission(request, rule):
             raise PermissionDenied
         revisions = [
-            (revision, [_row(change) for change in revision.changes])
+            (revision, [_change_row(change) for change in revision.changes])
             for revision in rule_revisions.rule_revisions(rule)
         ]
         context = {
@@ -76,7 +76,7 @@ class RuleHistoryMixin(AdminMixin):
         try:
             rule_revisions.refuse_stale(row.name, request.POST.get("seen", ""))
         except rule_revisions.StaleRule as error:
-            request.both_sides = _both_sides(error, rule_revisions.content_of_row(row))  # type: ignore[attr-defined]
+            request.both_sides = _edit_conflict_context(error, rule_revisions.content_of_row(row))  # type: ignore[attr-defined]
             raise
 
     def render_change_form(
@@ -93,7 +93,7 @@ class RuleHistoryMixin(AdminMixin):
         return super().render_change_form(request, context, *args, **kwargs)
 
 
-def _row(change: Change) -> dict[str, str]:
+def _change_row(change: Change) -> dict[str, str]:
     return {
         "label": label_of(change.name),
         "before": format_option(change.name, change.before),
@@ -101,7 +101,9 @@ def _row(change: Change) -> dict[str, str]:
     }
 
 
-def _both_sides(error: rule_revisions.StaleRule, yours: Mapping[str, Any]) -> dict[str, Any]:
+def _edit_conflict_context(
+    error: rule_revisions.StaleRule, yours: Mapping[str, Any]
+) -> dict[str, Any]:
     seen = error.seen or {}
     rows = [
         {
@@ -110,7 +112,7 @@ def _both_sides(error: rule_revisions.StaleRule, yours: Mapping[str, Any]) -> di
             "stored": format_option(change.name, change.before),
             "yours": format_option(change.name, change.after),
         }
-        for change in changes(error.stored, yours)
+        for change in option_changes(error.stored, yours)
         # The moment itself is set when the rule is saved.
         if change.name != SINCE or bool(change.before) != bool(change.after)
     ]

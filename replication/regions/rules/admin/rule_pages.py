@@ -30,7 +30,7 @@ from replication.regions.rules.admin.filter_field import FilterField
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.core.rule_wording import describe_filter
-from replication.regions.sync_status.rule_states import states
+from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
@@ -71,7 +71,7 @@ class RuleListMixin(AdminMixin):
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         """Load the states of all rules on the page at once."""
         page = super().get_changelist_instance(request)
-        by_id = states(page.result_list)
+        by_id = states_by_rule_id(page.result_list)
         for rule in page.result_list:
             rule.state = by_id[rule.pk]
         return page
@@ -224,21 +224,21 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
             if cleaned.get(name) in (None, ""):
                 cleaned[name] = getattr(empty, name)
         if self.instance.pk and not self.errors and not cleaned["left"]:
-            self._ask_about_copies(cleaned)
+            self._require_choice_for_copies(cleaned)
         return cleaned
 
-    def _ask_about_copies(self, cleaned: dict[str, Any]) -> None:
+    def _require_choice_for_copies(self, cleaned: dict[str, Any]) -> None:
         """Ask what to do with copies that the edited rule no longer matches, if there are any."""
         options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
         wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
-        unmatched = rule_preview.leaving(wanted)
+        unmatched = rule_preview.copies_no_longer_selected(wanted)
         if unmatched.is_any:
             example = f", such as {unmatched.sample[0]}" if unmatched.sample else ""
             why = f"{unmatched} would no longer match{example}. Choose what happens to the copies."
             self.add_error("left", why)
 
 
-def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
+def _start_comparison(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
     if missing := describe(rule_writes.bucket_status(rule), rule.bucket, rule.owner):
         raise ControlError(f"{missing} There is nothing to compare.")
     order = JobSpec(
@@ -334,11 +334,15 @@ class BucketReplicationConfigAdmin(
 
     @admin.action(description="Compare with the copy", permissions=["operate"])
     def compare(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(request, queryset, partial(_verify, is_dry_run=True), "being compared")
+        apply_to_selected(
+            request, queryset, partial(_start_comparison, is_dry_run=True), "being compared"
+        )
 
     @admin.action(description="Compare and repair the copy", permissions=["operate"])
     def repair(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
+        apply_to_selected(
+            request, queryset, partial(_start_comparison, is_dry_run=False), "being repaired"
+        )
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         rule_writes.delete_rule(rule=obj, author=request.user.get_username())

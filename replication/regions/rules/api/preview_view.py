@@ -10,7 +10,7 @@ from replication.regions.rules.api.rule_views import RuleSerializer
 from replication.regions.rules.core.preview_counts import Leaving
 from replication.regions.rules.rule_draft import Calls, S3Call, preview_draft
 from replication.regions.rules.rule_preview import Preview, Trial
-from replication.regions.rules.rule_writes import checked_rule
+from replication.regions.rules.rule_writes import validate_rule
 from rs3gw.common import clock, hlc
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, operation, serializer_of
@@ -75,7 +75,7 @@ class RulePreviewView(APIView):
         key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
         data.pop("left", None)
         copies_existing = data.pop("copies_existing", None)
-        rule, _ = checked_rule(**{"name": "", **data})
+        rule, _ = validate_rule(**{"name": "", **data})
         if copies_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
         draft = preview_draft(rule, key=key, tags=tags)

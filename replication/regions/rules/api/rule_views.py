@@ -19,7 +19,7 @@ from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import rule_revisions, rule_writes
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.rule_revisions import RuleRevision
-from replication.regions.sync_status.rule_states import RuleState, states
+from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
     Data,
@@ -95,7 +95,7 @@ class RuleSerializer(ModelSerializer):
     @cached_property
     def _states(self) -> dict[int, RuleState]:
         shown: Any = self.parent.instance if self.parent else [self.instance]
-        return states(shown)
+        return states_by_rule_id(shown)
 
     def validate_bucket(self, name: str) -> str:
         is_unchanged = name == getattr(self.instance, "bucket", None)

@@ -84,9 +84,9 @@ def _parse(item: Condition) -> ReplicationFilter:
     if item.subject == Subject.KEY:
         return ReplicationFilter.prefix(text)
     if item.subject == Subject.TAG:
-        return ReplicationFilter.tags([_pair(text, "tag", "tier=premium")])
+        return ReplicationFilter.tags([_parse_pair(text, "tag", "tier=premium")])
     if item.subject == Subject.METADATA:
-        return ReplicationFilter.metadata([_pair(text, "metadata", "origin=camera")])
+        return ReplicationFilter.metadata([_parse_pair(text, "metadata", "origin=camera")])
     if item.subject == Subject.TYPE:
         patterns = [pattern.strip() for pattern in text.split(",") if pattern.strip()]
         if not 0 < len(patterns) <= PARTS_MAX:
@@ -103,7 +103,7 @@ def _parse(item: Condition) -> ReplicationFilter:
     return ReplicationFilter.size(max_bytes=size_bytes)
 
 
-def _pair(text: str, what: str, example: str) -> tuple[str, str]:
+def _parse_pair(text: str, what: str, example: str) -> tuple[str, str]:
     name, sign, value = text.partition("=")
     if not sign or not name.strip():
         raise BadCondition(f"Write a {what} as name=value, such as {example}.")
@@ -143,22 +143,22 @@ def conditions_of(objects: ReplicationFilter) -> Conditions | None:
             return Conditions(
                 tuple(_single_condition(part) for part in objects.any_of), is_any=True
             )
-        return Conditions(tuple(_all_of(objects)))
-    except _NoList:
+        return Conditions(tuple(_required_conditions(objects)))
+    except _NotFlatFilter:
         return None
 
 
-class _NoList(Exception):
+class _NotFlatFilter(Exception):
     """A filter is nested, or has a value that the form cannot show."""
 
 
-def _all_of(objects: ReplicationFilter) -> Iterator[Condition]:
-    """Yield the conditions that must all hold, or raise `_NoList`."""
+def _required_conditions(objects: ReplicationFilter) -> Iterator[Condition]:
+    """Yield the conditions that must all hold, or raise `_NotFlatFilter`."""
     if objects.any_of:
-        raise _NoList
+        raise _NotFlatFilter
     yield from _direct_conditions(replace(objects, parts=(), none_of=()))
     for part in objects.parts:
-        yield from _all_of(part)
+        yield from _required_conditions(part)
     for part in objects.none_of:
         one = _single_condition(part)
         yield replace(one, is_negated=not one.is_negated)
@@ -171,24 +171,24 @@ def _direct_conditions(objects: ReplicationFilter) -> tuple[Condition, ...]:
         _NoList: Lines of text would read back as something else, such as a tag with a `=` in its
             name, or cannot hold it, such as a line break.
     """
-    items = tuple(leaves(objects))
+    items = tuple(leaf_conditions(objects))
     try:
         is_lossless = filter_of(Conditions(items)) == objects
     except BadCondition:
         is_lossless = False
     if not is_lossless or not all(item.text.isprintable() for item in items):
-        raise _NoList
+        raise _NotFlatFilter
     return items
 
 
 def _single_condition(objects: ReplicationFilter) -> Condition:
-    items = tuple(_all_of(objects))
+    items = tuple(_required_conditions(objects))
     if len(items) != 1:
-        raise _NoList
+        raise _NotFlatFilter
     return items[0]
 
 
-def leaves(objects: ReplicationFilter) -> Iterator[Condition]:
+def leaf_conditions(objects: ReplicationFilter) -> Iterator[Condition]:
     """Yield a filter's own conditions, without those of nested filters."""
     if objects.key_prefix:
         yield Condition(Subject.KEY, objects.key_prefix)
@@ -204,7 +204,7 @@ def leaves(objects: ReplicationFilter) -> Iterator[Condition]:
         yield Condition(Subject.SIZE_MAX, exact_size(objects.size_max_bytes))
 
 
-def simplest(objects: ReplicationFilter) -> ReplicationFilter:
+def normalize_filter(objects: ReplicationFilter) -> ReplicationFilter:
     """Return the plainest filter that means the same, so that two can be compared."""
     listed = conditions_of(objects)
     return objects if listed is None else filter_of(listed)

@@ -12,7 +12,7 @@ NAME_CHARS_MAX = 63
 _BACK = "-back"
 
 
-class NoMirror(ValueError):
+class NotReversible(ValueError):
     """A rule cannot be reversed; the message says why."""
 
 
@@ -29,7 +29,7 @@ def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
     return changed | ({"copies_existing": False} if rule.since_hlc else {})
 
 
-def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
+def curl_command(rule: Rule, *, node: str, former: Rule | None = None) -> str:
     """Return a curl command that creates a rule, or changes `former` into it.
 
     `node` is an address, or a shell variable such as `$NODE`.
@@ -45,10 +45,12 @@ def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
     )
 
 
-def mirrored(rule: Rule, *, own_region: str) -> Rule:
-    """Return the reverse rule; raise `NoMirror` if objects would come back transformed."""
+def reverse_rule(rule: Rule, *, own_region: str) -> Rule:
+    """Return the reverse rule; raise `NotReversible` if objects would come back transformed."""
     if rule.transforms:
-        raise NoMirror("This rule transforms objects; a reverse rule would copy them back changed.")
+        raise NotReversible(
+            "This rule transforms objects; a reverse rule would copy them back changed."
+        )
     return replace(
         rule,
         name=rule.name[: NAME_CHARS_MAX - len(_BACK)] + _BACK,

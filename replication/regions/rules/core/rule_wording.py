@@ -11,7 +11,7 @@ from replication.core import schedule_text
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnExit, Rule
 from replication.core.schedule import BadLimit, parse_schedule
-from replication.regions.rules.core.filter_conditions import Condition, Subject, leaves
+from replication.regions.rules.core.filter_conditions import Condition, Subject, leaf_conditions
 from rs3gw.common.units import format_duration, format_rate
 
 # The wording of each condition, and of its negation.
@@ -34,27 +34,27 @@ def describe_filter(objects: ReplicationFilter) -> str:
 
 def _requirements(objects: ReplicationFilter) -> Iterator[str]:
     """Yield everything that must hold."""
-    for item in leaves(objects):
+    for item in leaf_conditions(objects):
         yield _phrase(item, is_negated=False)
     for part in objects.parts:
         yield from _requirements(part)
     if objects.any_of:
-        alternatives = " or ".join(_grouped(part) for part in objects.any_of)
+        alternatives = " or ".join(_describe_group(part) for part in objects.any_of)
         is_alone = objects == ReplicationFilter(any_of=objects.any_of)
         yield alternatives if is_alone or len(objects.any_of) == 1 else f"({alternatives})"
     for part in objects.none_of:
-        yield _excluded(part)
+        yield _describe_negation(part)
 
 
-def _grouped(objects: ReplicationFilter) -> str:
+def _describe_group(objects: ReplicationFilter) -> str:
     requirements = list(_requirements(objects))
     if not requirements:
         return "any object"
     return requirements[0] if len(requirements) == 1 else f"({' and '.join(requirements)})"
 
 
-def _excluded(objects: ReplicationFilter) -> str:
-    items = list(leaves(objects))
+def _describe_negation(objects: ReplicationFilter) -> str:
+    items = list(leaf_conditions(objects))
     inner = (*objects.parts, *objects.any_of, *objects.none_of)
     if len(items) == 1 and not inner:
         return _phrase(items[0], is_negated=True)
@@ -71,7 +71,7 @@ def _phrase(item: Condition, *, is_negated: bool) -> str:
     return pattern.format(item.text)
 
 
-def notes_of(rule: Rule) -> list[str]:
+def rule_notes(rule: Rule) -> list[str]:
     """Return what else a rule does, a sentence each; what rules do by default is left out."""
     transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
     notes = {
@@ -131,7 +131,7 @@ def etag_of(content: Mapping[str, Any]) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
+def option_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
     """Return which options differ between two contents, in the order of the form."""
     names = ("bucket", "region", SINCE, *OPTION_NAMES)
     return tuple(

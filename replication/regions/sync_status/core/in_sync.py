@@ -35,7 +35,7 @@ class Evidence:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Limits:
+class EvidenceAgeLimits:
     """How old evidence may be, in seconds."""
 
     compared_seconds: float
@@ -43,23 +43,23 @@ class Limits:
 
 
 @dataclass(frozen=True, slots=True)
-class Truth:
+class SyncVerdict:
     """Whether a destination is in sync, and the reasons if it is not."""
 
     is_in_sync: bool
     reasons: tuple[str, ...]
 
 
-def judge(evidence: Evidence, limits: Limits) -> Truth:
+def evaluate_sync(evidence: Evidence, limits: EvidenceAgeLimits) -> SyncVerdict:
     reasons = [
-        *_waiting(evidence),
-        *_comparison(evidence, limits),
-        *_canary(evidence, limits),
+        *_backlog_reasons(evidence),
+        *_comparison_reasons(evidence, limits),
+        *_canary_reasons(evidence, limits),
     ]
-    return Truth(not reasons, tuple(reasons))
+    return SyncVerdict(not reasons, tuple(reasons))
 
 
-def _waiting(evidence: Evidence) -> list[str]:
+def _backlog_reasons(evidence: Evidence) -> list[str]:
     found = list(evidence.refusals)
     if evidence.parked:
         found.append(f"{evidence.parked} changes are parked and need an operator.")
@@ -69,7 +69,7 @@ def _waiting(evidence: Evidence) -> list[str]:
     return found
 
 
-def _comparison(evidence: Evidence, limits: Limits) -> list[str]:
+def _comparison_reasons(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
     age = evidence.compared_age_seconds
     if age is None:
         return ["The two indexes were never compared."]
@@ -80,7 +80,7 @@ def _comparison(evidence: Evidence, limits: Limits) -> list[str]:
     return []
 
 
-def _canary(evidence: Evidence, limits: Limits) -> list[str]:
+def _canary_reasons(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
     age = evidence.canary_age_seconds
     if age is None:
         return ["No canary was sent yet."]

@@ -50,7 +50,7 @@ class Edge:
         )
 
 
-def shared_with(region: str, edges: Iterable[Edge]) -> list[Edge]:
+def edges_visible_to(region: str, edges: Iterable[Edge]) -> list[Edge]:
     """Return the edges that a region may know: those about buckets that lead to it or from it."""
     edges = list(edges)
     ends = {(edge.source, edge.target) for edge in edges}
@@ -61,10 +61,14 @@ def shared_with(region: str, edges: Iterable[Edge]) -> list[Edge]:
 def warnings(edges: Iterable[Edge]) -> list[str]:
     """Return what an operator should know about these rules together, as sentences."""
     ordered = sorted(set(edges), key=lambda edge: (edge.source, edge.target))
-    return [*_lossy_rings(ordered), *_one_way(ordered), *_unreached(ordered)]
+    return [
+        *_transforming_loop_warnings(ordered),
+        *_one_way_warnings(ordered),
+        *_broken_chain_warnings(ordered),
+    ]
 
 
-def lossy_ring(edge: Edge, others: Iterable[Edge]) -> str:
+def transforming_loop_problem(edge: Edge, others: Iterable[Edge]) -> str:
     """Return why a rule must not change bodies, "" when it may or does not.
 
     With a rule in the opposite direction, the transformed copy would replace its original.
@@ -78,12 +82,12 @@ def lossy_ring(edge: Edge, others: Iterable[Edge]) -> str:
     )
 
 
-def _lossy_rings(edges: list[Edge]) -> list[str]:
-    problems = {lossy_ring(edge, edges) for edge in edges if edge.changes_bodies}
+def _transforming_loop_warnings(edges: list[Edge]) -> list[str]:
+    problems = {transforming_loop_problem(edge, edges) for edge in edges if edge.changes_bodies}
     return sorted(f"{problem}." for problem in problems if problem)
 
 
-def _one_way(edges: list[Edge]) -> list[str]:
+def _one_way_warnings(edges: list[Edge]) -> list[str]:
     """Return the pairs where a third region writes to both and only one direction is copied."""
     pairs = {(edge.source, edge.target) for edge in edges}
     return [
@@ -93,7 +97,7 @@ def _one_way(edges: list[Edge]) -> list[str]:
     ]
 
 
-def _unreached(edges: list[Edge]) -> list[str]:
+def _broken_chain_warnings(edges: list[Edge]) -> list[str]:
     """Return the ends of chains whose middle does not forward."""
     direct = {(edge.source, edge.target) for edge in edges}
     problems = set()

@@ -63,7 +63,7 @@ def _contains(ranges: Iterable[Range], seq: int) -> bool:
     return any(low <= seq <= high for low, high in ranges)
 
 
-def overall(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
+def overall_status(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
     """Return one status for all regions that a version goes to, None when it goes to none.
 
     As with S3: failed as soon as one of them is, completed only when all of them are.
@@ -75,7 +75,7 @@ def overall(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
     return None
 
 
-def regions_reached(
+def regions_with_progress(
     before: Mapping[str, Mapping[int, Progress]], after: Mapping[str, Mapping[int, Progress]]
 ) -> list[str]:
     """Return the regions for which a node reports more progress than before."""

@@ -18,7 +18,7 @@ class ServedKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Served:
+class ServedVersion:
     """The version of a key that a node or region serves, or the delete that it has seen.
 
     `etag` has no quotes, and differs between regions if a rule transforms the object.
@@ -49,7 +49,7 @@ class Served:
         return asdict(self) | {"kind": self.kind.value}
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Served":
+    def from_json(cls, value: Mapping[str, Any]) -> "ServedVersion":
         """Parse a version; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
         return cls(
             actor=int(value["actor"]),
@@ -63,7 +63,7 @@ class Served:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class KeyReport:
     """What a node or region answers about the key.
 
     Attributes:
@@ -72,12 +72,12 @@ class Answer:
     """
 
     name: str
-    served: Served | None = None
+    served: ServedVersion | None = None
     problem: str = ""
     can_answer: bool = True
 
 
-class LegState(StrEnum):
+class DeliveryPhase(StrEnum):
     """The delivery state of a change for one destination."""
 
     DELIVERED = "delivered"
@@ -89,7 +89,7 @@ class LegState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Leg:
+class DeliveryStatus:
     """The delivery of a change to one destination.
 
     Attributes:
@@ -101,7 +101,7 @@ class Leg:
         delivery: The id of its row on the sending node, to retry or skip it; 0 for none.
     """
 
-    state: LegState
+    state: DeliveryPhase
     attempts: int = 0
     reason: str = ""
     cause: str = ""
@@ -111,11 +111,11 @@ class Leg:
 
     @property
     def next_attempt_at(self) -> datetime | None:
-        return _moment(self.next_attempt_ms)
+        return _ms_to_datetime(self.next_attempt_ms)
 
     @property
     def failed_at(self) -> datetime | None:
-        return _moment(self.since_ms)
+        return _ms_to_datetime(self.since_ms)
 
     @property
     def explanation(self) -> str:
@@ -134,39 +134,39 @@ class Leg:
         }
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Leg":
+    def from_json(cls, value: Mapping[str, Any]) -> "DeliveryStatus":
         """Parse `to_json` of any release; raises `ValueError`, `TypeError` or `KeyError`."""
         return cls(
-            state=LegState(value["state"]),
+            state=DeliveryPhase(value["state"]),
             attempts=int(value["attempts"]),
             reason=str(value["reason"]),
             cause=str(value.get("cause", "")),
-            next_attempt_ms=_since_1970_ms(value["next_attempt_at"]),
-            since_ms=_since_1970_ms(value.get("failed_at")),
+            next_attempt_ms=_iso_to_ms(value["next_attempt_at"]),
+            since_ms=_iso_to_ms(value.get("failed_at")),
             delivery=int(value.get("delivery") or 0),
         )
 
 
-def _moment(since_1970_ms: int) -> datetime | None:
+def _ms_to_datetime(since_1970_ms: int) -> datetime | None:
     return datetime.fromtimestamp(since_1970_ms / 1000, UTC) if since_1970_ms else None
 
 
-def _since_1970_ms(text: str | None) -> int:
+def _iso_to_ms(text: str | None) -> int:
     return int(datetime.fromisoformat(text).timestamp() * 1000) if text else 0
 
 
-def newest(answers: Iterable[Answer]) -> Served | None:
+def newest_version(answers: Iterable[KeyReport]) -> ServedVersion | None:
     """Return the newest version that any of these places serves."""
     versions = [answer.served for answer in answers if answer.served is not None]
-    return max(versions, key=Served.order_key, default=None)
+    return max(versions, key=ServedVersion.order_key, default=None)
 
 
 def verdict(
-    members: Sequence[Answer],
-    regions: Sequence[Answer],
+    members: Sequence[KeyReport],
+    regions: Sequence[KeyReport],
     *,
-    known: Sequence[Served],
-    legs: Mapping[str, Leg],
+    known: Sequence[ServedVersion],
+    legs: Mapping[str, DeliveryStatus],
     now_ms: int,
 ) -> str:
     """Return in one or a few plain sentences where a key is, and what is missing where.
@@ -176,46 +176,52 @@ def verdict(
         known: The versions that this region still holds, the newest first.
         legs: How far the newest version is on its way, by region.
     """
-    latest = newest(members)
-    sentences = [_of_members(members, latest)]
+    latest = newest_version(members)
+    sentences = [_describe_members(members, latest)]
     sentences += [
-        _of_region(answer, latest, known, legs.get(answer.name), now_ms) for answer in regions
+        _describe_region(answer, latest, known, legs.get(answer.name), now_ms) for answer in regions
     ]
     if latest is not None and not regions:
         sentences.append("No rule sends it to another region.")
     return " ".join(sentences)
 
 
-def _of_members(members: Sequence[Answer], latest: Served | None) -> str:
+def _describe_members(members: Sequence[KeyReport], latest: ServedVersion | None) -> str:
     silent = [answer.name for answer in members if answer.problem]
-    rest = f" {', '.join(silent)} {_verb(silent, 'does', 'do')} not answer." if silent else ""
+    rest = f" {', '.join(silent)} {_by_count(silent, 'does', 'do')} not answer." if silent else ""
     if latest is None:
         return f"No node of this region has it.{rest}"
     having = [a for a in members if a.served is not None and a.served.dot == latest.dot]
     is_there = latest.kind is ServedKind.OBJECT
-    count = f"{len(having)} of {len(members)} {_verb(members, 'node', 'nodes')}"
+    count = f"{len(having)} of {len(members)} {_by_count(members, 'node', 'nodes')}"
     behind = [a.name for a in members if a not in having and not a.problem]
     if behind:
-        rest = f" {', '.join(behind)} {_verb(behind, 'has', 'have')} not received it yet.{rest}"
+        rest = f" {', '.join(behind)} {_by_count(behind, 'has', 'have')} not received it yet.{rest}"
     return f"{'On' if is_there else 'Deleted on'} {count}.{rest}"
 
 
-def _verb(things: Sequence[object], one: str, many: str) -> str:
+def _by_count(things: Sequence[object], one: str, many: str) -> str:
     return one if len(things) == 1 else many
 
 
-def _of_region(
-    answer: Answer, latest: Served | None, known: Sequence[Served], leg: Leg | None, now_ms: int
+def _describe_region(
+    answer: KeyReport,
+    latest: ServedVersion | None,
+    known: Sequence[ServedVersion],
+    leg: DeliveryStatus | None,
+    now_ms: int,
 ) -> str:
     served = answer.served
     if served is not None and (latest is None or served.dot == latest.dot):
         is_there = served.kind is ServedKind.OBJECT
         return f"{answer.name} has it." if is_there else f"It is deleted in {answer.name} too."
     if latest is None:
-        return f"{answer.name} {_silence(answer) if answer.problem else 'does not have it'}."
+        return (
+            f"{answer.name} {_no_response_text(answer) if answer.problem else 'does not have it'}."
+        )
     if answer.problem:
-        state = _silence(answer)
-        if leg is not None and leg.state is LegState.DELIVERED:
+        state = _no_response_text(answer)
+        if leg is not None and leg.state is DeliveryPhase.DELIVERED:
             return f"{answer.name} {state}; the newest version was delivered there."
     elif served is None:
         state = "does not have it"
@@ -226,25 +232,25 @@ def _of_region(
     else:
         before = [other.dot for other in known if other.order_key() < latest.order_key()][:1]
         state = f"has {'the version before this one' if served.dot in before else 'an older one'}"
-    return f"{answer.name} {state}; {_why(leg, latest, now_ms)}."
+    return f"{answer.name} {state}; {_missing_reason(leg, latest, now_ms)}."
 
 
-def _silence(answer: Answer) -> str:
+def _no_response_text(answer: KeyReport) -> str:
     return "does not answer" if answer.can_answer else "cannot be asked"
 
 
-def _why(leg: Leg | None, latest: Served, now_ms: int) -> str:
-    if leg is None or leg.state is LegState.NOT_MEANT:
+def _missing_reason(leg: DeliveryStatus | None, latest: ServedVersion, now_ms: int) -> str:
+    if leg is None or leg.state is DeliveryPhase.NOT_MEANT:
         return "no rule sends the newest version there"
-    if leg.state is LegState.DELIVERED:
+    if leg.state is DeliveryPhase.DELIVERED:
         return (
             "the newest version arrived there, but has not reached every node yet or was deleted "
             "since"
         )
     reason = leg.explanation
-    if leg.state is LegState.PARKED:
+    if leg.state is DeliveryPhase.PARKED:
         return f"the newest version needs an operator: {reason}"
-    if leg.state is LegState.SKIPPED:
+    if leg.state is DeliveryPhase.SKIPPED:
         return f"the newest version was given up: {reason}"
     age = format_duration(max(0, now_ms - physical_ms(latest.hlc)) / 1000)
     if leg.next_attempt_ms > now_ms:

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from replication.core.events import EventKind
-from replication.regions.tracing.core.key_locations import Leg, LegState
+from replication.regions.tracing.core.key_locations import DeliveryPhase, DeliveryStatus
 
 Json = Mapping[str, Any]
 KINDS: Mapping[str, str] = {
@@ -57,7 +57,7 @@ def is_readable(event: Json) -> bool:
     try:
         datetime.fromisoformat(event["written_at"])
         for destination in event["destinations"]:
-            Leg.from_json(destination)
+            DeliveryStatus.from_json(destination)
             str(destination["kind"] + destination["destination"])
         return bool(event["node"] and event["kind"] and int(event["actor"]) and event["written_in"])
     except (ValueError, TypeError, KeyError, AttributeError):
@@ -112,22 +112,22 @@ def _rule_step(rule: Json) -> Step:
 def _delivery_steps(event: Json) -> Iterator[Step]:
     node = str(event["node"])
     for destination in event["destinations"]:
-        leg, name = Leg.from_json(destination), str(destination["destination"])
-        if leg.state is LegState.DELIVERED:
+        leg, name = DeliveryStatus.from_json(destination), str(destination["destination"])
+        if leg.state is DeliveryPhase.DELIVERED:
             yield Step(what=f"Delivered to {name}", node=node)
-        elif leg.state is LegState.SKIPPED:
+        elif leg.state is DeliveryPhase.SKIPPED:
             yield Step(tone="off", what=f"Given up for {name}", detail=leg.explanation, node=node)
-        elif leg.state is not LegState.NOT_MEANT:
-            yield from _unfinished(leg, name, node)
+        elif leg.state is not DeliveryPhase.NOT_MEANT:
+            yield from _pending_delivery_steps(leg, name, node)
 
 
-def _unfinished(leg: Leg, name: str, node: str) -> Iterator[Step]:
-    if leg.attempts or leg.state is LegState.PARKED:
+def _pending_delivery_steps(leg: DeliveryStatus, name: str, node: str) -> Iterator[Step]:
+    if leg.attempts or leg.state is DeliveryPhase.PARKED:
         times = f"{leg.attempts} times" if leg.attempts > 1 else "once"
         what = f"Sending to {name} failed {times}" if leg.attempts else f"{name} did not accept it"
         yield Step(at=leg.failed_at, tone="bad", what=what, detail=leg.explanation, node=node)
     detail = "" if leg.attempts else leg.explanation
-    if leg.state is LegState.PARKED:
+    if leg.state is DeliveryPhase.PARKED:
         what = f"Not sent to {name} again until you retry it"
         yield Step(tone="bad", what=what, node=node, delivery=leg.delivery)
     elif at := leg.next_attempt_at:

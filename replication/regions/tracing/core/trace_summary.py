@@ -6,11 +6,16 @@ from typing import Any
 
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, mismatch_reason, sort_by_priority
-from replication.regions.tracing.core.key_locations import Leg, LegState, Served, ServedKind
+from replication.regions.tracing.core.key_locations import (
+    DeliveryPhase,
+    DeliveryStatus,
+    ServedKind,
+    ServedVersion,
+)
 
 Json = Mapping[str, Any]
-SILENT = "it does not answer"
-MOVING = frozenset({LegState.WAITING, LegState.RETRY})
+NO_RESPONSE = "it does not answer"
+IN_TRANSIT_STATES = frozenset({DeliveryPhase.WAITING, DeliveryPhase.RETRY})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,7 +32,7 @@ class Explained:
     bucket: str = ""
 
 
-def explain(
+def explain_rules(
     rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, retention_seconds: float
 ) -> list[Explained]:
     """Return what each rule, of any bucket, does with a change, in the order of `sort_by_priority`.
@@ -75,16 +80,16 @@ class Place:
     name: str
     state: str
     tone: str
-    served: Served | None = None
+    served: ServedVersion | None = None
     why: str = ""
     rule: str = ""
-    leg: Leg | None = None
+    leg: DeliveryStatus | None = None
     has_newest: bool = False
 
     @property
     def is_moving(self) -> bool:
         """Return whether the newest version is on its way there, by itself."""
-        return self.leg is not None and self.leg.state in MOVING and not self.has_newest
+        return self.leg is not None and self.leg.state in IN_TRANSIT_STATES and not self.has_newest
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,34 +111,36 @@ class Summary:
     is_moving: bool
 
 
-def legs_of(newest: Served | None, events: Iterable[Json]) -> dict[str, Leg]:
+def deliveries_by_region(
+    newest: ServedVersion | None, events: Iterable[Json]
+) -> dict[str, DeliveryStatus]:
     """Return how far the newest version is on its way to each region, as its sender says."""
-    legs: dict[str, Leg] = {}
+    legs: dict[str, DeliveryStatus] = {}
     for event in events:
         if newest is None or (event.get("actor"), event.get("seq")) != newest.dot:
             continue
         for destination in event["destinations"]:
             name = str(destination["destination"])
-            is_first = name not in legs or legs[name].state is LegState.NOT_MEANT
+            is_first = name not in legs or legs[name].state is DeliveryPhase.NOT_MEANT
             if destination["kind"] == "region" and is_first:
-                legs[name] = Leg.from_json(destination)
+                legs[name] = DeliveryStatus.from_json(destination)
     return legs
 
 
-def newest_of(report: Json) -> Served | None:
+def newest_of(report: Json) -> ServedVersion | None:
     """Return the newest version that a node of this region serves."""
     members = [_served(place) for place in report["members"]]
-    return max((s for s in members if s is not None), key=Served.order_key, default=None)
+    return max((s for s in members if s is not None), key=ServedVersion.order_key, default=None)
 
 
 def summarise(report: Json) -> Summary:
     """Summarise the result of `replication.regions.tracing.key_trace.trace`."""
     newest = newest_of(report)
-    legs = legs_of(newest, report["events"])
-    nodes = tuple(_node(place, newest) for place in report["members"])
+    legs = deliveries_by_region(newest, report["events"])
+    nodes = tuple(_node_state(place, newest) for place in report["members"])
     rules = [rule for rule in report["rules"] if rule["bucket"] == report["bucket"]]
     regions = tuple(
-        _region(place, newest, legs.get(place["name"]), rules) for place in report["regions"]
+        _region_state(place, newest, legs.get(place["name"]), rules) for place in report["regions"]
     )
     headline, tone, about = _headline(newest, nodes, regions)
     is_moving = any(one.is_moving for one in regions) or any(one.tone == "warn" for one in nodes)
@@ -142,15 +149,15 @@ def summarise(report: Json) -> Summary:
     )
 
 
-def _served(place: Json) -> Served | None:
-    return None if place["served"] is None else Served.from_json(place["served"])
+def _served(place: Json) -> ServedVersion | None:
+    return None if place["served"] is None else ServedVersion.from_json(place["served"])
 
 
-def _node(place: Json, newest: Served | None) -> Place:
+def _node_state(place: Json, newest: ServedVersion | None) -> Place:
     served = _served(place)
     base = Place(name=place["name"], state="Nothing", tone="off", served=served)
     if place["problem"]:
-        why = "" if place["problem"] == SILENT else place["problem"]
+        why = "" if place["problem"] == NO_RESPONSE else place["problem"]
         return replace(base, state="No answer", tone="bad", why=why)
     if newest is None:
         return base
@@ -159,11 +166,13 @@ def _node(place: Json, newest: Served | None) -> Place:
     return replace(base, state="Not received yet", tone="warn")
 
 
-def _label(served: Served) -> str:
+def _label(served: ServedVersion) -> str:
     return "This version" if served.kind is ServedKind.OBJECT else "Deleted"
 
 
-def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence[Json]) -> Place:
+def _region_state(
+    place: Json, newest: ServedVersion | None, leg: DeliveryStatus | None, rules: Sequence[Json]
+) -> Place:
     served, name = _served(place), str(place["name"])
     chosen = [rule for rule in rules if rule["region"] == name and rule["is_chosen"]]
     candidates = chosen or [rule for rule in rules if rule["region"] == name]
@@ -183,12 +192,12 @@ def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence
         if served.kind is not ServedKind.OBJECT:
             return replace(base, state="Deleted there", tone="info", why="it was deleted there")
         return replace(base, state="Newer version", tone="info", why="it was written elsewhere")
-    if leg is None or leg.state is LegState.NOT_MEANT:
-        return _left_out(base, place, chosen, candidates)
-    return _with_delivery(base, place, leg)
+    if leg is None or leg.state is DeliveryPhase.NOT_MEANT:
+        return _state_without_delivery(base, place, chosen, candidates)
+    return _state_with_delivery(base, place, leg)
 
 
-def _left_out(
+def _state_without_delivery(
     base: Place, place: Json, chosen: Sequence[Json], candidates: Sequence[Json]
 ) -> Place:
     """Return the state of a region to which no change is in transit."""
@@ -206,14 +215,14 @@ def _left_out(
     return replace(base, state="Excluded by rule", why=why)
 
 
-def _with_delivery(base: Place, place: Json, leg: Leg) -> Place:
-    if leg.state is LegState.PARKED:
+def _state_with_delivery(base: Place, place: Json, leg: DeliveryStatus) -> Place:
+    if leg.state is DeliveryPhase.PARKED:
         return replace(base, state="Needs you", tone="bad", why=leg.explanation)
-    if leg.state is LegState.SKIPPED:
+    if leg.state is DeliveryPhase.SKIPPED:
         return replace(
             base, state="Given up", tone="warn", why=f"it was given up: {leg.explanation}"
         )
-    if leg.state is LegState.DELIVERED:
+    if leg.state is DeliveryPhase.DELIVERED:
         if place["problem"]:
             return replace(base, state="Delivered", tone="ok", has_newest=True)
         why = "it arrived there, but has not reached every node yet or was deleted since"
@@ -223,33 +232,33 @@ def _with_delivery(base: Place, place: Json, leg: Leg) -> Place:
 
 
 def _headline(
-    newest: Served | None, nodes: Sequence[Place], regions: Sequence[Place]
+    newest: ServedVersion | None, nodes: Sequence[Place], regions: Sequence[Place]
 ) -> tuple[str, str, Place | None]:
     """Return the one sentence, its tone, and the region that it is about."""
     if newest is None:
         having = [place.name for place in regions if place.served is not None]
         if having:
-            return f"Only in {_list(having)}: no node of this region has it", "warn", None
+            return f"Only in {_join_names(having)}: no node of this region has it", "warn", None
         return "No node of this region has this key", "off", None
     for tone in ("bad", "warn"):
         for place in regions:
             if place.tone == tone and not place.has_newest:
-                return _missing(place), tone, place
+                return _missing_headline(place), tone, place
         silent = [node.name for node in nodes if node.tone == tone]
         if silent:
             verb = "did not answer" if tone == "bad" else "did not receive it yet"
             count = sum(node.has_newest for node in nodes)
-            return f"On {count} of {len(nodes)} nodes: {_list(silent)} {verb}", "warn", None
+            return f"On {count} of {len(nodes)} nodes: {_join_names(silent)} {verb}", "warn", None
     for place in regions:
         if place.why and not place.has_newest:
-            return _missing(place), "info", place
-    where = _list(["this region", *(place.name for place in regions)])
+            return _missing_headline(place), "info", place
+    where = _join_names(["this region", *(place.name for place in regions)])
     if newest.kind is not ServedKind.OBJECT:
         return f"Deleted everywhere: in {where}", "ok", None
     return f"Everywhere it should be: in {where}", "ok", None
 
 
-def _missing(place: Place) -> str:
+def _missing_headline(place: Place) -> str:
     if place.is_moving:
         return f"Not in {place.name} yet: {place.why}"
     if place.served is not None and place.served.kind is ServedKind.OBJECT:
@@ -257,5 +266,5 @@ def _missing(place: Place) -> str:
     return f"Not in {place.name}, because {place.why}"
 
 
-def _list(names: Sequence[str]) -> str:
+def _join_names(names: Sequence[str]) -> str:
     return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"

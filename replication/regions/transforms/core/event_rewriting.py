@@ -41,7 +41,7 @@ BODY_KINDS = ("recompress", "custom")
 ENCODINGS = ("gzip", "zstd", "identity")
 # The properties of its object that a delete carries, so that rules can select it.
 _FACTS = ("size", "tags", "metadata", "content_type")
-_MEMBERS = {
+_OPTIONS_BY_KIND = {
     "prefix": {"from", "to"},
     "headers": {"set", "remove"},
     "metadata": {"set", "remove"},
@@ -58,7 +58,7 @@ class BadTransform(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Passage:
+class BucketMapping:
     """The source and the destination of a rule."""
 
     region: str
@@ -75,8 +75,8 @@ class Passage:
         return str(UUID(int=UUID(own).int ^ int.from_bytes(mask, "big")))
 
 
-def route_of(rule: Rule, own_region: str) -> Passage:
-    return Passage(own_region, rule.bucket, rule.region, rule.target_bucket)
+def bucket_mapping(rule: Rule, own_region: str) -> BucketMapping:
+    return BucketMapping(own_region, rule.bucket, rule.region, rule.target_bucket)
 
 
 def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
@@ -116,9 +116,9 @@ def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
 
 def _problem_of(step: Step, objects: ReplicationFilter) -> str:
     kind = step.get("kind") if isinstance(step, Mapping) else None
-    if not isinstance(kind, str) or kind not in _MEMBERS:
-        return f"kind must be one of {', '.join(_MEMBERS)}"
-    unknown = set(step) - _MEMBERS[kind] - {"kind"}
+    if not isinstance(kind, str) or kind not in _OPTIONS_BY_KIND:
+        return f"kind must be one of {', '.join(_OPTIONS_BY_KIND)}"
+    unknown = set(step) - _OPTIONS_BY_KIND[kind] - {"kind"}
     if unknown:
         return f"{kind} has no option {', '.join(sorted(unknown))}"
     if kind == "prefix":
@@ -192,7 +192,7 @@ def as_written(event: ReplicationEvent) -> ReplicationEvent:
     )
 
 
-def withdrawal(
+def withdrawal_event(
     event: ReplicationEvent, decided_hlc: int, *, hides_older: bool = False
 ) -> ReplicationEvent:
     """Return the event that withdraws a version's copy from the destination.
@@ -221,19 +221,19 @@ def withdrawal(
     )
 
 
-def restoration(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
+def restoration_event(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
     """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
     event = as_written(event)
     placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
 
 
-def place_of(rule: Rule, key: str) -> tuple[str, str]:
+def destination_location(rule: Rule, key: str) -> tuple[str, str]:
     """Return an object's bucket and key at the destination."""
-    return rule.target_bucket, new_key(key, rule)
+    return rule.target_bucket, destination_key(key, rule)
 
 
-def may_leave(former: Rule, rule: Rule) -> bool:
+def may_orphan_copies(former: Rule, rule: Rule) -> bool:
     """Return whether an edited rule may select fewer objects, or put them elsewhere."""
     return _placement(former) != _placement(rule)
 
@@ -242,7 +242,7 @@ def _placement(rule: Rule) -> tuple[object, ...]:
     return rule.bucket, rule.region, rule.target_bucket, rule.filter, rule.renames
 
 
-def choose_former(
+def choose_former_rule(
     former: Iterable[Rule], ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
 ) -> Rule | None:
     """Return the `former` rule that put an object where none of the `ranked` rules puts it now."""
@@ -252,37 +252,39 @@ def choose_former(
     # A rule that is disabled or skips old objects still keeps the copies that it made.
     present = [replace(rule, is_enabled=True, since_hlc=0) for rule in ranked]
     rule = choose_rule(present, event, own_region=own_region)
-    if rule is not None and place_of(rule, event.key) == place_of(sent_by, event.key):
+    if rule is not None and destination_location(rule, event.key) == destination_location(
+        sent_by, event.key
+    ):
         return None
     return sent_by
 
 
-def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
+def rewrite_event(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event with a rule's transforms applied, except those of its body."""
     event = as_written(event)
     keeps_name = event.bucket == rule.bucket == rule.target_bucket
     if keeps_name and not rule.transforms and not rule.storage_class:
         return event
-    passage = route_of(rule, own_region)
+    passage = bucket_mapping(rule, own_region)
     payload = dict(event.payload)
     if event.kind == EventKind.DELETE_BUCKET and isinstance(payload.get("incarnations"), list):
         payload["incarnations"] = [passage.incarnation(one) for one in payload["incarnations"]]
     if event.kind == EventKind.PUT_OBJECT:
-        payload = _reshape_object(payload, rule)
+        payload = _rewrite_object(payload, rule)
     elif event.kind == EventKind.PUT_OBJECT_TAGGING:
         for step in rule.transforms:
             if step["kind"] == "tags":
-                payload["value"] = _after_step(payload["value"], step)
+                payload["value"] = _apply_step(payload["value"], step)
     return replace(
         event,
         bucket=passage.other_bucket,
         bucket_incarnation=passage.incarnation(event.bucket_incarnation),
-        key=new_key(event.key, rule),
+        key=destination_key(event.key, rule),
         payload=payload,
     )
 
 
-def new_key(key: str, rule: Rule) -> str:
+def destination_key(key: str, rule: Rule) -> str:
     """Return an object's key at the destination."""
     for step in rule.transforms:
         old = step.get("from", "")
@@ -291,7 +293,7 @@ def new_key(key: str, rule: Rule) -> str:
     return key
 
 
-def old_key(key: str, rule: Rule) -> str:
+def source_key(key: str, rule: Rule) -> str:
     """Return the source key for a key at the destination; "" if the rule maps none to it."""
     for step in rule.renames:
         new = step.get("to", "")
@@ -299,7 +301,7 @@ def old_key(key: str, rule: Rule) -> str:
     return key
 
 
-def _reshape_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
+def _rewrite_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
     headers = dict(payload.get("headers", {}))
     if rule.storage_class:
         headers["storage_class"] = rule.storage_class
@@ -307,15 +309,15 @@ def _reshape_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
         if step["kind"] == "headers":
             # An event stores the media type separately from its other headers.
             all_headers = {**headers, "content_type": payload.get("content_type", "")}
-            texts = _after_step({n: t for n, t in all_headers.items() if n in TEXT_HEADERS}, step)
+            texts = _apply_step({n: t for n, t in all_headers.items() if n in TEXT_HEADERS}, step)
             headers = {n: t for n, t in headers.items() if n not in TEXT_HEADERS} | texts
             payload["content_type"] = headers.pop("content_type", "") or "binary/octet-stream"
         elif step["kind"] in ("metadata", "tags"):
-            payload[step["kind"]] = _after_step(payload.get(step["kind"], {}), step)
+            payload[step["kind"]] = _apply_step(payload.get(step["kind"], {}), step)
     return {**payload, "headers": headers}
 
 
-def _after_step(current: Mapping[str, Any], step: Step) -> dict[str, Any]:
+def _apply_step(current: Mapping[str, Any], step: Step) -> dict[str, Any]:
     patterns = step.get("remove", [])
     kept = {
         name: text

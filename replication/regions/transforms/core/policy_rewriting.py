@@ -68,18 +68,18 @@ class Renaming:
 
 
 @dataclass(frozen=True, slots=True)
-class Fitted:
+class RewrittenPolicy:
     """The policy of a copy; `text` is None for none. `notes` name what could not be kept."""
 
     text: str | None
     notes: tuple[str, ...] = ()
 
 
-class _NoFitError(Exception):
+class _RewriteError(Exception):
     """A part of a statement cannot be rewritten; the message says why."""
 
 
-def fit(text: str, renaming: Renaming) -> Fitted:
+def rewrite_policy(text: str, renaming: Renaming) -> RewrittenPolicy:
     """Return the policy for a copy.
 
     A policy that the source cannot read denies everything there. It is copied as it is.
@@ -87,26 +87,28 @@ def fit(text: str, renaming: Renaming) -> Fitted:
     is_same = renaming.source == renaming.target and renaming.changes_only_name
     parsed = None if is_same else _parse(text, renaming.source)
     if parsed is None:
-        return Fitted(text)
+        return RewrittenPolicy(text)
     document, statements = parsed
-    fitter = _Fitter(renaming, has_variables=document.get("Version") == _VERSION_WITH_VARIABLES)
+    fitter = _StatementRewriter(
+        renaming, has_variables=document.get("Version") == _VERSION_WITH_VARIABLES
+    )
     fitted = [
         new
         for number, statement in enumerate(statements, start=1)
         if (new := fitter.statement(statement, number))
     ]
     if fitted == statements:
-        return Fitted(text)
+        return RewrittenPolicy(text)
     if len(_dump(document, fitted).encode()) > POLICY_BYTES_MAX:
         fitted = [statement for statement in fitted if statement["Effect"] == "Deny"]
         fitter.notes.append(
             f"The copy's policy would have more than {POLICY_BYTES_MAX} bytes, so its Allow "
             "statements stay here. Shorten the policy."
         )
-    return Fitted(_dump(document, fitted) if fitted else None, tuple(fitter.notes))
+    return RewrittenPolicy(_dump(document, fitted) if fitted else None, tuple(fitter.notes))
 
 
-def fit_from_unknown_source(text: str, target: str) -> str:
+def rewrite_legacy_policy(text: str, target: str) -> str:
     """Return a policy that an earlier release sent unchanged, with the name of the copy.
 
     The rule may also change keys or tags, which nobody here knows. So a policy with a Deny that
@@ -117,13 +119,15 @@ def fit_from_unknown_source(text: str, target: str) -> str:
     for name in dict.fromkeys(re.findall(r"arn:aws[a-z-]*:s3::[^:/\"]*:([a-z0-9.-]+)", text)):
         parsed = _parse(text, name)
         if parsed is not None and not any(map(_denies_some_keys, parsed[1])):
-            return fit(text, Renaming(source=name, target=target)).text or text
+            return rewrite_policy(text, Renaming(source=name, target=target)).text or text
     return text
 
 
 def _denies_some_keys(statement: Statement) -> bool:
     conditions = json.dumps(statement.get("Condition", {})).lower()
-    keys = [_pattern(one).partition("/")[2] for one in _listed(statement[_field(statement)])]
+    keys = [
+        _pattern(one).partition("/")[2] for one in _as_list(statement[_resource_field(statement)])
+    ]
     is_partial = any(key.strip("*") for key in keys)
     is_conditional = _PREFIX_KEY in conditions or _TAG_KEY in conditions
     return statement["Effect"] == "Deny" and (is_partial or is_conditional)
@@ -133,10 +137,11 @@ def _parse(text: str, bucket: str) -> tuple[dict[str, Any], list[Statement]] | N
     """Return a policy and its statements; None if it is not a policy of this bucket."""
     try:
         document = json.loads(text, parse_float=str)
-        statements = _listed(document["Statement"])
+        statements = _as_list(document["Statement"])
         for statement in statements:
             names = [
-                _pattern(one).partition("/")[0] for one in _listed(statement[_field(statement)])
+                _pattern(one).partition("/")[0]
+                for one in _as_list(statement[_resource_field(statement)])
             ]
             is_of_bucket = all(_matches(list(name), bucket) for name in names)
             has_keys = all(isinstance(one, dict) for one in statement.get("Condition", {}).values())
@@ -153,11 +158,11 @@ def _dump(document: Mapping[str, Any], statements: Sequence[Statement]) -> str:
     )
 
 
-def _listed(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
-def _field(statement: Statement) -> str:
+def _resource_field(statement: Statement) -> str:
     return "NotResource" if "NotResource" in statement else "Resource"
 
 
@@ -174,7 +179,7 @@ def _is_variable(part: str) -> bool:
     return len(part) > 1 and part[2:-1].strip() not in ("*", "?", "$")
 
 
-def _positions(parts: Sequence[str], start: str) -> list[int]:
+def _match_positions(parts: Sequence[str], start: str) -> list[int]:
     """Return where a pattern may stand after it has matched `start`.
 
     Raises:
@@ -183,10 +188,10 @@ def _positions(parts: Sequence[str], start: str) -> list[int]:
     positions = {0}
     for char in start:
         following = set()
-        for position in _past_stars(parts, positions) - {len(parts)}:
+        for position in _skip_wildcards(parts, positions) - {len(parts)}:
             part = parts[position]
             if _is_variable(part):
-                raise _NoFitError(_BY_VARIABLE)
+                raise _RewriteError(_BY_VARIABLE)
             if part == "*":
                 following.add(position)
             elif part == "?" or (part[2:-1].strip() or part) == char:
@@ -195,7 +200,7 @@ def _positions(parts: Sequence[str], start: str) -> list[int]:
     return sorted(positions)
 
 
-def _past_stars(parts: Sequence[str], positions: Iterable[int]) -> set[int]:
+def _skip_wildcards(parts: Sequence[str], positions: Iterable[int]) -> set[int]:
     reached = set(positions)
     for position in sorted(reached):
         end = position
@@ -205,17 +210,17 @@ def _past_stars(parts: Sequence[str], positions: Iterable[int]) -> set[int]:
     return reached
 
 
-def _rests(parts: Sequence[str], start: str) -> list[str]:
+def _suffix_patterns(parts: Sequence[str], start: str) -> list[str]:
     """Return patterns for what may follow `start` in the texts that a pattern matches."""
-    rests = ["".join(parts[position:]) for position in _positions(parts, start)]
+    rests = ["".join(parts[position:]) for position in _match_positions(parts, start)]
     return ["*"] if any(rest and not rest.strip("*") for rest in rests) else rests
 
 
 def _matches(parts: Sequence[str], text: str) -> bool:
-    return len(parts) in _past_stars(parts, _positions(parts, text))
+    return len(parts) in _skip_wildcards(parts, _match_positions(parts, text))
 
 
-class _Fitter:
+class _StatementRewriter:
     """Rewrites the statements of one policy, and notes those that change their meaning."""
 
     def __init__(self, renaming: Renaming, *, has_variables: bool) -> None:
@@ -247,15 +252,15 @@ class _Fitter:
         return fitted | ({"Condition": conditions} if conditions else {})
 
     def _with_resources(self, statement: Statement, *, denies: bool) -> Statement | None:
-        field, bucket = _field(statement), _ARN_START + self._renaming.target
+        field, bucket = _resource_field(statement), _ARN_START + self._renaming.target
         is_negated = field == "NotResource"
         if is_negated and not denies and any(new for _, new in self._renaming.prefixes):
             self._problems.append("NotResource would allow keys outside the rule's new prefix")
         resources: list[str] = []
-        for resource in _listed(statement[field]):
+        for resource in _as_list(statement[field]):
             try:
                 resources += self._resources(resource, denies=denies)
-            except _NoFitError as error:
+            except _RewriteError as error:
                 self._problems.append(str(error))
                 resources += [] if is_negated else self._widened(resource)
         resources = list(dict.fromkeys(resources))
@@ -273,7 +278,7 @@ class _Fitter:
             return [resource]
         bucket = _ARN_START + renaming.target
         found = [bucket] if _matches(parts, renaming.source) else []
-        keys = _rests(parts, f"{renaming.source}/")
+        keys = _suffix_patterns(parts, f"{renaming.source}/")
         # A Deny of all objects is also for those that the copy has outside the new prefix.
         if keys and not renaming.keeps_keys and not (denies and keys == ["*"]):
             keys = self._new_keys(keys)
@@ -281,12 +286,12 @@ class _Fitter:
 
     def _new_keys(self, patterns: Sequence[str]) -> list[str]:
         if len(self._renaming.prefixes) > 1 and patterns != ["*"]:
-            raise _NoFitError(_BY_RULES)
+            raise _RewriteError(_BY_RULES)
         return [
             self._escaped(new) + rest
             for old, new in sorted(self._renaming.prefixes)
             for pattern in patterns
-            for rest in _rests(self._parts(pattern), old)
+            for rest in _suffix_patterns(self._parts(pattern), old)
         ]
 
     def _widened(self, resource: str) -> list[str]:
@@ -296,7 +301,9 @@ class _Fitter:
         found = [bucket] if _matches(parts, source) else []
         for old, new in sorted(self._renaming.prefixes):
             start = re.sub(r"[*$]", "?", new)
-            found += [f"{bucket}/{start}{rest}" for rest in _rests(parts, f"{source}/{old}")]
+            found += [
+                f"{bucket}/{start}{rest}" for rest in _suffix_patterns(parts, f"{source}/{old}")
+            ]
         return found
 
     def _parts(self, pattern: str) -> list[str]:
@@ -306,7 +313,7 @@ class _Fitter:
         if self._has_variables:
             return re.sub(r"[*?$]", r"${\g<0>}", prefix)
         if "*" in prefix or "?" in prefix:
-            raise _NoFitError("the rule's new prefix has a wildcard character")
+            raise _RewriteError("the rule's new prefix has a wildcard character")
         return prefix
 
     def _conditions(self, conditions: Mapping[str, Any], *, denies: bool) -> dict[str, Any] | None:
@@ -316,7 +323,7 @@ class _Fitter:
             for key, values in keys.items():
                 try:
                     new = self._values(operator, key, values, denies=denies)
-                except _NoFitError as error:
+                except _RewriteError as error:
                     self._problems.append(str(error))
                     continue
                 if new != []:
@@ -330,22 +337,22 @@ class _Fitter:
         name, renaming = key.lower(), self._renaming
         tag = name.removeprefix(_TAG_KEY)
         if tag != name and any(fnmatchcase(tag, one.lower()) for one in renaming.changed_tags):
-            raise _NoFitError(f"the rule changes the tag {tag}")
+            raise _RewriteError(f"the rule changes the tag {tag}")
         kind = operator.lower().rpartition(":")[2].removesuffix("ifexists")
         if name != _PREFIX_KEY or renaming.keeps_keys or kind == "null":
             return values
         if len(renaming.prefixes) > 1:
-            raise _NoFitError(_BY_RULES)
+            raise _RewriteError(_BY_RULES)
         if kind.replace("not", "") not in ("stringequals", "stringlike"):
-            raise _NoFitError(_BY_PREFIX)
+            raise _RewriteError(_BY_PREFIX)
         restricts = denies != ("not" in kind)
         fitted = [
             new
-            for value in _listed(values)
+            for value in _as_list(values)
             for new in self._listing_prefixes(str(value), kind, restricts=restricts)
         ]
         if not fitted and (not restricts or kind != operator.lower()):
-            raise _NoFitError(_BY_PREFIX)
+            raise _RewriteError(_BY_PREFIX)
         return list(dict.fromkeys(fitted))
 
     def _listing_prefixes(self, value: str, kind: str, *, restricts: bool) -> Iterator[str]:
@@ -356,7 +363,7 @@ class _Fitter:
         if not is_like:
             parts = [f"${{{part}}}" if part in "*?" else part for part in parts]
         start = self._escaped(new) if is_like or self._has_variables else new
-        for position in _positions(parts, old):
+        for position in _match_positions(parts, old):
             yield start + "".join(self._parts(value)[position:])
         # A listing with a shorter prefix shows all copies too.
         if restricts and any(_matches(parts, old[:size]) for size in range(len(old) + 1)):

@@ -7,7 +7,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from replication.core.rules import OPTION_NAMES, Rule
-from replication.regions.rules.core.filter_conditions import simplest
+from replication.regions.rules.core.filter_conditions import normalize_filter
 from rs3gw.s3.core import xml
 from rs3gw.s3.replication_rules.core.conversion import options_of, to_document
 from rs3gw.s3.replication_rules.core.replication_xml import DocumentRule, replication_xml
@@ -52,7 +52,7 @@ def options_missing_in_s3(rule: Rule) -> tuple[str, ...]:
     for name in OPTION_NAMES:
         value, in_document = getattr(rule, name), in_s3.get(name, getattr(default, name))
         if name == "filter":
-            value, in_document = simplest(value), simplest(in_document)
+            value, in_document = normalize_filter(value), normalize_filter(in_document)
         if name != "destination_bucket" and value != in_document:
             missing.append(name)
     return tuple(missing)

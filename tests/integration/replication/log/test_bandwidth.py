@@ -121,7 +121,7 @@ def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch
 
     job = SimpleNamespace(region="eu")
     turn = SimpleNamespace(job=job, is_over=lambda: False)
-    assert job_sender._within_limits(turn, SimpleNamespace(send=send), []) == (KIB, [])
+    assert job_sender._send_throttled(turn, SimpleNamespace(send=send), []) == (KIB, [])
 
 
 def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_path):

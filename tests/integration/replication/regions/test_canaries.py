@@ -11,7 +11,7 @@ from replication.log.sending import lane_routes, lanes
 from replication.log.sending.event_transport import PeerSender
 from replication.models import Comparison, JobState, LinkCanary
 from replication.regions.sync_status import canaries
-from replication.regions.sync_status.core.in_sync import Evidence, Limits, judge
+from replication.regions.sync_status.core.in_sync import Evidence, EvidenceAgeLimits, evaluate_sync
 from rs3gw.common import clock
 from tests.integration.cluster.peer_caller import PeerCaller
 
@@ -43,7 +43,7 @@ def member(region, monkeypatch):
 
 def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
     member(Peer())
-    assert not canaries.links()[0].truth.is_in_sync
+    assert not canaries.link_statuses()[0].truth.is_in_sync
     assert canaries.send_canaries() == 1
     Comparison.objects.create(
         peer="node-2",
@@ -51,28 +51,30 @@ def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
         created_at=clock.utcnow(),
         finished_at=clock.utcnow(),
     )
-    (link,) = canaries.links()
+    (link,) = canaries.link_statuses()
     assert (link.destination, link.truth.reasons) == ("node-2", ())
     assert link.truth.is_in_sync
 
 
 def link_with(**backlog):
     evidence = Evidence(compared_age_seconds=1, is_equal=True, canary_age_seconds=1, **backlog)
-    truth = judge(evidence, Limits(compared_seconds=60, canary_seconds=60))
-    return canaries.LinkTruth(kind="region", destination="eu", evidence=evidence, truth=truth)
+    truth = evaluate_sync(evidence, EvidenceAgeLimits(compared_seconds=60, canary_seconds=60))
+    return canaries.LinkSyncStatus(kind="region", destination="eu", evidence=evidence, truth=truth)
 
 
 @pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
 def test_link_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
     reports = iter([[link_with(waiting=1, waiting_seconds=age_seconds)], [link_with()]])
-    monkeypatch.setattr(canaries, "links", lambda: next(reports))
-    assert [link.truth.is_in_sync for link in canaries.settled_links()] == [is_in_sync]
+    monkeypatch.setattr(canaries, "link_statuses", lambda: next(reports))
+    assert [link.truth.is_in_sync for link in canaries.link_statuses_after_grace()] == [is_in_sync]
 
 
 def test_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
-    monkeypatch.setattr(canaries, "SETTLE_SECONDS", 0.3)
-    monkeypatch.setattr(canaries, "links", lambda: [link_with(waiting=1, waiting_seconds=0.1)])
-    assert not canaries.settled_links()[0].truth.is_in_sync
+    monkeypatch.setattr(canaries, "GRACE_SECONDS", 0.3)
+    monkeypatch.setattr(
+        canaries, "link_statuses", lambda: [link_with(waiting=1, waiting_seconds=0.1)]
+    )
+    assert not canaries.link_statuses_after_grace()[0].truth.is_in_sync
 
 
 def test_corrupted_canary_is_reported(member):

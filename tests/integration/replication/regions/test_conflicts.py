@@ -156,7 +156,7 @@ def test_bulk_resolution_respects_limit(bucket, conflict):
     for number in range(4):
         conflict(f"a/{number}")
     conflict("b")
-    found = resolving.settle_many(
+    found = resolving.resolve_conflicts(
         bucket=fresh(bucket), prefix="a/", rule="largest", limit=3, author="anna"
     )
     assert (found.done, found.failed, found.has_more) == (3, (), True)

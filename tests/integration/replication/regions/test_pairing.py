@@ -90,7 +90,7 @@ def test_invite_token_is_single_use_and_expires(wire, settings):
 def test_key_rotation_accepts_old_and_new_key(wire, settings, monkeypatch):
     pair(settings)
     old = pairing_keys.signing_secret(THERE)
-    pairing.take_next_key(THERE, "n" * 43)
+    pairing.accept_next_key(THERE, "n" * 43)
     assert pairing_keys.signing_secret(THERE) == old
     assert set(pairing_keys.accepted_secrets(THERE)) == {old, "n" * 43}
     later_ms = clock.now_ms() + pairing.SWITCH_AFTER_MS
@@ -106,11 +106,11 @@ def test_users_are_shared_only_when_both_regions_agree(wire, settings, monkeypat
     position = read_after(0, 0, 1000)[-1].position
     peers_answer(monkeypatch, SHARES.path, lambda *_: {"shares": {"users": 1}})
     share_agreements.share_with_region(there, ["users"])
-    select = region_routes._region_selector([], THERE, pairing_keys.agreed(THERE))
+    select = region_routes._region_selector([], THERE, pairing_keys.agreed_shares(THERE))
     sent = [parcel for parcel in map(select, read_after(0, position, 100)) if parcel is not None]
     keys = [parcel.event for parcel in sent if parcel.event.payload["scope"] == "access_key"]
     (event,) = [
-        secrets_between_regions.for_region(e, pairing_keys.signing_secret(THERE)) for e in keys
+        secrets_between_regions.seal_for_region(e, pairing_keys.signing_secret(THERE)) for e in keys
     ]
     AccessKey.objects.all().delete()
     Register.objects.filter(scope="access_key").delete()
@@ -144,7 +144,7 @@ def test_pairing_request_without_valid_invite_returns_401(wire, settings):
 def test_connection_test_does_not_consume_invite_token(wire, settings):
     wish = connecting.RegionDraft(token=pairing.invite_region())
     settings.RS3GW_REGION = THERE
-    (found,) = connecting.try_region(wish)
+    (found,) = connecting.check_draft(wish)
     assert (found.name, found.verdict) == ("invitation", "ok")
     assert connecting.add_region(wish, author="olga").name == HERE
-    assert connecting.try_region(wish)[0].verdict == "failed"
+    assert connecting.check_draft(wish)[0].verdict == "failed"

@@ -51,7 +51,7 @@ def add_rule(region_name, **options):
 
 def status(entry):
     process_state.reset()
-    found = version_status.of_version("photos", entry)
+    found = version_status.replication_status("photos", entry)
     return None if found is None else found.status
 
 
@@ -82,7 +82,7 @@ def test_status_is_pending_until_all_regions_have_object(region, photos):
     assert status(entry) is PENDING
     pass_all("eu-west-1")
     assert status(entry) is PENDING
-    found = version_status.of_version("photos", entry)
+    found = version_status.replication_status("photos", entry)
     assert found.regions == {"ap-south-1": PENDING, "eu-west-1": COMPLETED}
     pass_all("ap-south-1")
     assert status(entry) is COMPLETED
@@ -136,7 +136,7 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     region.arrive(photos, "a", MEMBER, 5)
     entry = selectors.find_entry(photos, "a")
     assert status(entry) is PENDING
-    rule_since_ms = version_status.read_own()["eu-west-1"].popitem()[1].rules_at_ms
+    rule_since_ms = version_status.read_local_progress()["eu-west-1"].popitem()[1].rules_at_ms
     word = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms)}}
     version_status.save_from_gossip("node-2", report_to_json(word))
     assert ToldArrival.objects.get().disk == MEMBER

@@ -63,7 +63,7 @@ class West:
                 origin_region=THERE,
                 payload={"scope": scope, "name": name, "value": value, "author": "wim"},
             )
-            event = secrets_between_regions.for_region(event, KEY)
+            event = secrets_between_regions.seal_for_region(event, KEY)
         finally:
             self.settings.RS3GW_REGION = HERE
         batch = Batch(sender_node="w", sender_region=THERE, cluster_id="c", events=(event,))
@@ -72,11 +72,11 @@ class West:
 
     def hears(self):
         """Return what the log holds for it since the last time, by scope and name on the way."""
-        select = region_routes._region_selector([], THERE, pairing_keys.agreed(THERE))
+        select = region_routes._region_selector([], THERE, pairing_keys.agreed_shares(THERE))
         entries = read_after(CONTROL_SHARD, self.read_up_to, 1000)
         self.read_up_to = entries[-1].position if entries else self.read_up_to
         sent = [
-            secrets_between_regions.for_region(p.event, KEY)
+            secrets_between_regions.seal_for_region(p.event, KEY)
             for p in map(select, entries)
             if p is not None
         ]
@@ -119,7 +119,7 @@ def save_own(name="archive"):
 def standings():
     return {
         each.offer.name: each.standing.value
-        for each in share_agreements.sharing_with(THERE).received
+        for each in share_agreements.sharing_status(THERE).received
     }
 
 
@@ -135,8 +135,8 @@ def test_shared_region_and_rule_apply_until_sharing_ends(west):
     assert (rule.home, rule.region) == (THERE, archive)
 
     # What the bucket holds already is copied from here as well, and once.
-    job_scheduler.begin_shared_rules()
-    job_scheduler.begin_shared_rules()
+    job_scheduler.start_shared_rule_backfills()
+    job_scheduler.start_shared_rule_backfills()
     assert CopyJob.objects.get(name="backfill:keep").run == 1
 
     # A change here is one there, under the name that it has there.

@@ -33,7 +33,7 @@ from replication.models import (
     Register,
     RegisterRevision,
 )
-from replication.regions.transforms.core.event_rewriting import withdrawal
+from replication.regions.transforms.core.event_rewriting import withdrawal_event
 from replication.repair.anti_entropy import (
     comparison_jobs,
     gaps,
@@ -255,7 +255,7 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
         written = entries.event_from_entry(
             selectors.find_entry(bucket, key), bucket, origin_region="eu-west-1"
         )
-        merge_copy(entries.entry_from_event(withdrawal(written, 5), bucket))
+        merge_copy(entries.entry_from_event(withdrawal_event(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = placed(9, is_here=True) if row.key == "k2" else row.placing

@@ -17,7 +17,7 @@ from replication.log.core.envelope import Batch
 from replication.log.receiving import applier
 from replication.models import CopyJob
 from replication.regions.conflicts import resolving
-from replication.regions.transforms.core.event_rewriting import restoration, withdrawal
+from replication.regions.transforms.core.event_rewriting import restoration_event, withdrawal_event
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
@@ -225,13 +225,13 @@ def test_another_region_cannot_destroy_history(s3, view, region):
     assert receive(copy) == "applied"
     before = versions(s3)
     assert receive(from_europe("b", 2, is_tombstone=True)) == "superseded"
-    assert receive(withdrawal(copy, copy.hlc + 1)) == "superseded"
+    assert receive(withdrawal_event(copy, copy.hlc + 1)) == "superseded"
     assert receive(from_europe("same", 3)) == "parked"
     assert versions(s3) == before
     assert receive(from_europe("b", 4, version_id="marker", is_delete_marker=True)) == "applied"
     assert contents(s3, view) == THEN
     # A rule that renames the key gets its copy there, and the former one stays.
-    assert receive(replace(restoration(copy, copy.hlc + 1), key="moved")) == "applied"
+    assert receive(replace(restoration_event(copy, copy.hlc + 1), key="moved")) == "applied"
     for key in ("b", "moved"):
         assert s3.head_object(Bucket="photos", Key=key, VersionId="copy")["VersionId"] == "copy"
 

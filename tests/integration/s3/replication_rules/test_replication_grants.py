@@ -315,7 +315,7 @@ def test_grant_is_removed_with_its_account_or_region(alice, is_by_register):
     users.create_user(user_id="carol")
     connect("cloud")
     assert not grant_rows.grants() and not grant_rows.claims()
-    grant_rows.send()
+    grant_rows.publish_unsent()
     assert not registers.read_all([grant_rows.GRANT_SCOPE, grant_rows.CLAIM_SCOPE])
 
 
@@ -347,15 +347,17 @@ def test_upgrade_replicates_derived_grants_once_all_members_support_them(alice, 
     earlier_rules.after_migration(apps)
     alice.delete_bucket_replication(Bucket="app")
     assert put(alice, rule("cloud/company-backups")) is None
-    assert not grant_rows.send() and not Register.objects.filter(scope=grant_rows.GRANT_SCOPE)
+    assert not grant_rows.publish_unsent() and not Register.objects.filter(
+        scope=grant_rows.GRANT_SCOPE
+    )
     older.clear()
-    assert grant_rows.send()
+    assert grant_rows.publish_unsent()
     assert registers.read(grant_rows.GRANT_SCOPE, "cloud/alice")["buckets"] == ["company-backups"]
 
 
 def test_upgrade_never_undoes_a_revocation(alice):
     save_like_an_earlier_release()
-    late = grant_rows.value_of(services.get(account="alice", region="cloud"))
+    late = grant_rows.register_value_of(services.get(account="alice", region="cloud"))
     services.revoke(account="alice", region="cloud", keeps_rules=True)
     earlier_rules.after_migration(apps)
     registers.write(

@@ -7,7 +7,7 @@ from replication.log.core.applied_by_all import ranges_of
 from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
     Progress,
-    overall,
+    overall_status,
     report_from_json,
     report_to_json,
 )
@@ -43,5 +43,5 @@ def test_arrival_report_round_trips_through_json(made, region):
 
 @given(st.lists(st.sampled_from([PENDING, COMPLETED, FAILED]), min_size=1))
 def test_overall_status_is_worst_of_all_regions(statuses):
-    assert overall(statuses) is max(statuses, key=[COMPLETED, PENDING, FAILED].index)
-    assert overall([]) is None
+    assert overall_status(statuses) is max(statuses, key=[COMPLETED, PENDING, FAILED].index)
+    assert overall_status([]) is None

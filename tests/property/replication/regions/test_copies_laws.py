@@ -7,7 +7,11 @@ from replication.core.digest import Cause, Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule, choose_rule, may_select_more, sort_by_priority
-from replication.regions.core.copy_comparison import Answer, judge, sum_of
+from replication.regions.core.copy_comparison import (
+    ComparisonResponse,
+    checksum_of,
+    find_differences,
+)
 
 KEYS = st.sampled_from(["a", "a/b", "b", "c", "d"])
 ITEMS = st.builds(
@@ -46,8 +50,8 @@ EVENTS = st.builds(
 @given(SETS, SETS, SETS, WRITTEN)
 def test_each_missing_item_appears_in_exactly_one_difference(named, lacking, others, written):
     known = {(item.key, item.version_id) for item in named}
-    answer = Answer(lacking=lacking, others=tuple(others))
-    found = judge(named, answer, known=known, written=written)
+    answer = ComparisonResponse(lacking=lacking, others=tuple(others))
+    found = find_differences(named, answer, known=known, written=written)
     told = [item for difference in found for item in difference.only_here]
     assert sorted(told) == sorted(named & lacking)
 
@@ -55,7 +59,9 @@ def test_each_missing_item_appears_in_exactly_one_difference(named, lacking, oth
 @given(SETS, SETS, WRITTEN)
 def test_only_items_once_written_here_and_now_unknown_count_as_deleted(named, others, written):
     known = {(item.key, item.version_id) for item in named}
-    found = judge(named, Answer(others=tuple(others)), known=known, written=written)
+    found = find_differences(
+        named, ComparisonResponse(others=tuple(others)), known=known, written=written
+    )
     gone = {item for difference in found for item in difference.only_there}
     assert all(difference.cause == Cause.DELETED_HERE for difference in found)
     assert gone == {
@@ -69,7 +75,7 @@ def test_only_items_once_written_here_and_now_unknown_count_as_deleted(named, ot
 
 @given(SETS, SETS)
 def test_sums_are_equal_for_equal_sets(one, other):
-    assert (sum_of(one) == sum_of(sorted(other, reverse=True))) == (one == other)
+    assert (checksum_of(one) == checksum_of(sorted(other, reverse=True))) == (one == other)
 
 
 @given(RULES, EVENTS)

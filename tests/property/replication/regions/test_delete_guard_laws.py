@@ -3,7 +3,12 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.delete_guard.core import DeleteCounter, GuardLimits, admit, decide
+from replication.regions.delete_guard.core import (
+    DeleteCounter,
+    GuardLimits,
+    admit_deletes,
+    apply_decision,
+)
 
 LIMITS = st.builds(
     GuardLimits,
@@ -19,7 +24,7 @@ def play(limits, bursts, objects):
     watch, now, left = DeleteCounter(), 1000.0, objects
     for later, count in bursts:
         now += later
-        watch, passes = admit(watch, count, limits, now=now, objects=lambda left=left: left)
+        watch, passes = admit_deletes(watch, count, limits, now=now, objects=lambda left=left: left)
         left -= min(left, count) if passes else 0
         yield now, watch, count, passes
 
@@ -44,7 +49,7 @@ def test_hold_blocks_all_deletes_until_decided(limits, bursts, objects):
 
 @given(LIMITS, st.integers(1, 50), st.integers(0, 2000))
 def test_deletes_within_count_limit_are_never_held(limits, count, objects):
-    _, passes = admit(
+    _, passes = admit_deletes(
         DeleteCounter(), min(count, limits.count), limits, now=5.0, objects=lambda: objects
     )
     assert passes
@@ -53,12 +58,12 @@ def test_deletes_within_count_limit_are_never_held(limits, count, objects):
 @given(LIMITS, st.integers(1, 10**6), st.booleans())
 def test_release_admits_further_deletes_and_rejection_resets_count(limits, count, is_released):
     held = DeleteCounter(began_at=1.0, deletes=3, is_held=True)
-    after = decide(held, limits, now=50.0, is_released=is_released)
+    after = apply_decision(held, limits, now=50.0, is_released=is_released)
     assert (after.is_held, after.deletes) == (False, 0)
-    _, passes = admit(after, count, limits, now=50.5, objects=lambda: 0)
+    _, passes = admit_deletes(after, count, limits, now=50.5, objects=lambda: 0)
     assert passes == (is_released or count <= limits.count)
 
 
 @given(st.builds(GuardLimits, count=st.just(0), percent=st.just(0), window_seconds=st.just(1)))
 def test_disabled_guard_holds_nothing(limits):
-    assert admit(DeleteCounter(), 10**9, limits, now=1.0, objects=lambda: 0)[1]
+    assert admit_deletes(DeleteCounter(), 10**9, limits, now=1.0, objects=lambda: 0)[1]

@@ -4,8 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.regions.importing.core.import_plan import (
-    Held,
-    Listed,
+    ListedVersion,
+    LocalKeyState,
     Step,
     missing_versions,
     next_step,
@@ -24,7 +24,7 @@ EVENTS = st.lists(
 
 
 def listed(tag, version=""):
-    return Listed(key=KEY, tag=tag, size_bytes=1, version_id=version)
+    return ListedVersion(key=KEY, tag=tag, size_bytes=1, version_id=version)
 
 
 @given(EVENTS)
@@ -35,10 +35,10 @@ def test_import_keeps_client_writes_and_fetches_the_rest(events):
         if kind == "there":
             there = tag
         elif kind == "here":
-            held = written_here = Held(tag=tag, is_deleted=not tag)
+            held = written_here = LocalKeyState(tag=tag, is_deleted=not tag)
         elif next_step(listed(there), held) is Step.FETCH:
-            held = Held(tag=there, mark=listed(there).mark)
-    assert held == (written_here or Held(tag=there, mark=listed(there).mark))
+            held = LocalKeyState(tag=there, mark=listed(there).mark)
+    assert held == (written_here or LocalKeyState(tag=there, mark=listed(there).mark))
 
 
 @given(st.lists(st.sampled_from(TAGS), min_size=1, max_size=8), st.data())
@@ -46,9 +46,12 @@ def test_interrupted_import_fetches_versions_once_and_in_order(tags, data):
     there = [listed(tag, str(place)) for place, tag in enumerate(tags)]
     here = []
     for _ in range(len(tags) + 1):
-        held = Held(tag=here[-1].tag, mark=here[-1].mark) if here else None
+        held = LocalKeyState(tag=here[-1].tag, mark=here[-1].mark) if here else None
         _, wanted = missing_versions(there, held, [one.mark for one in here])
         here += wanted[: data.draw(st.integers(1, len(tags)))]
     assert here == there
-    assert missing_versions(there, Held(tag="x"), [one.mark for one in there]) == (Step.SAME, ())
-    assert missing_versions(there, Held(tag="x"), []) == (Step.WRITTEN_HERE, ())
+    assert missing_versions(there, LocalKeyState(tag="x"), [one.mark for one in there]) == (
+        Step.SAME,
+        (),
+    )
+    assert missing_versions(there, LocalKeyState(tag="x"), []) == (Step.WRITTEN_HERE, ())

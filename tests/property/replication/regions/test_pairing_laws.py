@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.pairing_tokens import BadToken, Keys, PairingToken
+from replication.regions.core.pairing_tokens import BadToken, PairingKeys, PairingToken
 
 texts = st.text(min_size=1, max_size=20)
 moments = st.integers(0, 200)
@@ -25,11 +25,11 @@ def test_malformed_pairing_token_is_rejected(text):
 @given(moments, moments)
 def test_signing_key_is_accepted_throughout_rotation(here_ms, there_ms):
     """Finds: a side that signs with a key before it is accepted, or after it is not."""
-    rotated = Keys("old").rotated("new", 0, 100)
+    rotated = PairingKeys("old").rotated("new", 0, 100)
     assert rotated.signing(here_ms) in rotated.accepted(there_ms)
-    assert Keys("old").signing(here_ms) in rotated.accepted(there_ms)
+    assert PairingKeys("old").signing(here_ms) in rotated.accepted(there_ms)
 
 
 def test_second_rotation_retires_oldest_key():
-    twice = Keys("old").rotated("new", 0, 100).rotated("newest", 200, 100)
+    twice = PairingKeys("old").rotated("new", 0, 100).rotated("newest", 200, 100)
     assert set(twice.accepted(200)) == {"new", "newest"}

@@ -16,14 +16,14 @@ from replication.core.rules import (
 )
 from replication.regions.transforms.core.event_rewriting import (
     BadTransform,
-    Passage,
+    BucketMapping,
     check_rule,
     check_steps,
-    choose_former,
-    new_key,
-    reshape,
-    restoration,
-    withdrawal,
+    choose_former_rule,
+    destination_key,
+    restoration_event,
+    rewrite_event,
+    withdrawal_event,
 )
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.placing import is_away
@@ -62,7 +62,7 @@ def event(kind=EventKind.PUT_OBJECT, key="a/x", **fields):
 @given(st.uuids(), bucket_names, bucket_names)
 def test_incarnation_mapping_between_regions_is_reversible(life, here, there):
     """Finds: a mapping that is not its own inverse, so that each exchange makes a new bucket."""
-    out, back = Passage(HERE, here, THERE, there), Passage(THERE, there, HERE, here)
+    out, back = BucketMapping(HERE, here, THERE, there), BucketMapping(THERE, there, HERE, here)
     moved = out.incarnation(str(life))
     assert back.incarnation(moved) == str(life)
     assert (moved == str(life)) == (here == there)
@@ -91,7 +91,7 @@ def test_prefix_transform_never_maps_two_keys_to_one(found, old, new):
     check_steps(steps, wanted)
     rule = Rule(name="r", bucket="photos", region=THERE, filter=wanted, transforms=steps)
     sent = [key for key in found if key.startswith(old)]
-    assert len({new_key(key, rule) for key in sent}) == len(sent)
+    assert len({destination_key(key, rule) for key in sent}) == len(sent)
 
 
 def test_prefix_transform_that_could_cause_collisions_is_rejected():
@@ -105,7 +105,7 @@ def test_transforms_preserve_identity_time_and_context(kind):
     given_event = event(kind, payload=payload, context=VectorClock({1: 1}))
     steps = ({"kind": "tags", "remove": ["a"]}, {"kind": "prefix", "from": "", "to": "x/"})
     rule = Rule(name="r", bucket="photos", region=THERE, transforms=steps)
-    sent = reshape(given_event, rule, own_region=HERE)
+    sent = rewrite_event(given_event, rule, own_region=HERE)
     for name in ("kind", "actor", "seq", "hlc", "context", "version_id", "origin_region"):
         assert getattr(sent, name) == getattr(given_event, name)
 
@@ -119,7 +119,7 @@ def test_headers_metadata_tags_and_class_are_changed_in_order():
     rule = Rule(
         name="r", bucket="photos", region=THERE, transforms=steps, storage_class="STANDARD_IA"
     )
-    sent = reshape(event(), rule, own_region=HERE).payload
+    sent = rewrite_event(event(), rule, own_region=HERE).payload
     assert sent["headers"] == {"storage_class": "STANDARD_IA", "cache_control": "no-store"}
     assert (sent["content_type"], sent["metadata"]) == ("binary/octet-stream", {"b": "2"})
     assert sent["tags"] == {"copy": "yes"}
@@ -128,8 +128,8 @@ def test_headers_metadata_tags_and_class_are_changed_in_order():
 @given(st.sampled_from(["null", "v1"]), st.booleans(), st.integers(0, 99))
 def test_copy_is_removed_and_restored_as_same_version(version, hides, decided):
     sent = event(version_id=version, context=VectorClock({9: 4}), payload={"size": 3, "etag": "e"})
-    away = withdrawal(sent, decided, hides_older=hides)
-    again = restoration(sent, decided)
+    away = withdrawal_event(sent, decided, hides_older=hides)
+    again = restoration_event(sent, decided)
     for name in ("actor", "seq", "hlc", "context", "version_id", "key", "origin_region"):
         assert getattr(away, name) == getattr(again, name) == getattr(sent, name)
     assert away.kind != EventKind.PUT_OBJECT
@@ -156,7 +156,7 @@ def test_tag_change_before_rule_edit_removes_no_copy():
 @given(st.lists(rules, max_size=3, unique_by=lambda rule: rule.name), rules, keys)
 def test_edited_rule_abandons_only_objects_that_no_rule_matches(ranked, former, key):
     sent = event(key=key)
-    found = choose_former([former], ranked, sent, own_region=HERE)
+    found = choose_former_rule([former], ranked, sent, own_region=HERE)
     is_meant = any(rule.filter.accepts(object_properties(sent)) for rule in ranked)
     was_sent = former.is_enabled and former.filter.accepts(object_properties(sent))
     assert found == (former if was_sent and not is_meant else None)

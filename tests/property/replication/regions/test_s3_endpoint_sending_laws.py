@@ -9,19 +9,19 @@ from hypothesis import strategies as st
 
 from replication.regions.s3_endpoints.core import (
     PIECES_MAX,
-    Found,
-    Identity,
+    DestinationState,
+    SourceIdentity,
     Step,
     next_step,
     parse_identity,
-    pieces_of,
+    plan_parts,
 )
 from rs3gw.common.allowed_addresses import refusal_reason
 
 numbers = st.integers(0, 2**63 - 1)
 words = st.text("0123456789abcdef", max_size=64)
 identities = st.builds(
-    Identity,
+    SourceIdentity,
     actor=numbers,
     seq=numbers,
     hlc=numbers,
@@ -50,12 +50,14 @@ def test_arbitrary_text_parses_as_identity_or_none(text):
 def test_same_version_is_never_sent_twice(identity, revision):
     again = parse_identity(identity.to_text())
     for is_known in (True, False):
-        assert next_step(identity, Found(identity=again, is_known=is_known)) is Step.NOTHING
+        assert (
+            next_step(identity, DestinationState(identity=again, is_known=is_known)) is Step.NOTHING
+        )
 
 
 @given(st.integers(0, 5 * 2**40))
 def test_pieces_cover_a_body_once_and_in_order(size_bytes):
-    pieces = pieces_of(size_bytes, ())
+    pieces = plan_parts(size_bytes, ())
     assert len(pieces) <= PIECES_MAX
     end = 0
     for number, piece in enumerate(pieces, start=1):
@@ -89,7 +91,7 @@ class World:
         self.count += 1
         newest = max((write[0].hlc for write in self.known[node]), default=0)
         hlc = max(newest + 1, 100 * self.count - lateness)
-        identity = Identity(
+        identity = SourceIdentity(
             actor=node + 1, seq=self.count, hlc=hlc, version_id="null", content=str(self.count)
         )
         self.known[node].add((identity, is_delete))
@@ -106,7 +108,7 @@ class World:
         if self.there is not None:
             dots = {(write[0].actor, write[0].seq) for write in self.known[node]}
             is_known = (self.there.actor, self.there.seq) in dots
-            found = Found(identity=self.there, is_known=is_known)
+            found = DestinationState(identity=self.there, is_known=is_known)
         return next_step(wanted, found), wanted
 
     def act(self, node, decision):

@@ -14,18 +14,18 @@ from replication.regions.core.shares import (
     REGION_SCOPE,
     RULE_SCOPE,
     Offer,
+    OfferStatus,
     Share,
-    Standing,
-    agreed,
+    agreed_shares,
     check_shares,
     decide_regions,
     decide_rules,
     exported_name,
     local_name,
-    refusal,
+    refusal_reason,
     register_of,
-    share_from,
-    share_to,
+    share_needed_to_receive,
+    share_needed_to_send,
     with_start_times,
 )
 
@@ -66,21 +66,21 @@ def test_shared_register_name_round_trips_between_regions(share, name):
     abroad = exported_name(*at_home, own=OWN)
     assert abroad == register_of(share, name, OWN) == local_name(*abroad, own=OTHER)
     assert local_name(*exported_name(*abroad, own=OTHER), own=OWN) == at_home
-    assert share_from(*abroad, own=OTHER, sender=OWN) is share
-    assert share_from(*abroad, own=OWN, sender=OTHER) is share
+    assert share_needed_to_receive(*abroad, own=OTHER, sender=OWN) is share
+    assert share_needed_to_receive(*abroad, own=OWN, sender=OTHER) is share
     # What is at home there stays between the two.
-    assert share_to(*abroad, {"kind": "s3"}, to=OWN) is share
-    assert share_to(*abroad, {"kind": "s3"}, to="ap-south-1") is None
-    assert share_from(*abroad, own="ap-south-1", sender=OTHER) is None
+    assert share_needed_to_send(*abroad, {"kind": "s3"}, to=OWN) is share
+    assert share_needed_to_send(*abroad, {"kind": "s3"}, to="ap-south-1") is None
+    assert share_needed_to_receive(*abroad, own="ap-south-1", sender=OTHER) is None
 
 
 def test_pairing_key_is_never_shared_or_replaced():
     pair, s3 = {"pairing_key": "sealed"}, {"kind": "s3"}
-    assert share_to(REGION_SCOPE, OTHER, pair, to=OTHER) is None
+    assert share_needed_to_send(REGION_SCOPE, OTHER, pair, to=OTHER) is None
     for value, known in ((pair, None), (s3, pair), (None, pair)):
-        assert refusal(REGION_SCOPE, OTHER, value, known)
-    assert share_from("pairing", OTHER, own=OWN, sender=OTHER) is None
-    assert refusal(RULE_SCOPE, "r", value_of("r", "x"), value_of("r", "y"))
+        assert refusal_reason(REGION_SCOPE, OTHER, value, known)
+    assert share_needed_to_receive("pairing", OTHER, own=OWN, sender=OTHER) is None
+    assert refusal_reason(RULE_SCOPE, "r", value_of("r", "x"), value_of("r", "y"))
 
 
 @given(offered, st.sets(names), st.randoms())
@@ -88,12 +88,12 @@ def test_shared_regions_never_override_local_ones(found, own_names, rng):
     decided = decide_regions(found, own=OWN, own_names=own_names)
     shuffled = rng.sample(found, len(found))
     assert decide_regions(shuffled, own=OWN, own_names=own_names) == decided
-    in_effect = [each.offer.name for each in decided if each.standing is Standing.IN_EFFECT]
+    in_effect = [each.offer.name for each in decided if each.standing is OfferStatus.IN_EFFECT]
     assert len(in_effect) == len(set(in_effect))
     assert not set(in_effect) & (own_names | {OWN})
     # Nothing is lost: it is in effect, or somebody can read why not.
     assert len(decided) == len(found)
-    assert all((each.standing is Standing.IN_EFFECT) != bool(each.reason) for each in decided)
+    assert all((each.standing is OfferStatus.IN_EFFECT) != bool(each.reason) for each in decided)
 
 
 @given(offered, st.sets(names.filter(lambda name: name != OWN)), st.randoms())
@@ -104,20 +104,20 @@ def test_shared_rule_applies_only_if_its_destination_is_known(found, known, rng)
     assert decide_rules(shuffled, own=OWN, own_rules=[], regions=regions) == decided
     for each in decided:
         target = each.offer.value["region"]
-        if each.standing is Standing.IN_EFFECT:
+        if each.standing is OfferStatus.IN_EFFECT:
             assert target in known and target != OWN
         else:
             assert each.reason
     # Another region's endpoint of that name is no destination of theirs.
     elsewhere = dict.fromkeys(known, "us-east-1")
     again = decide_rules(found, own=OWN, own_rules=[], regions=elsewhere)
-    assert all(each.standing is not Standing.IN_EFFECT for each in again)
+    assert all(each.standing is not OfferStatus.IN_EFFECT for each in again)
 
 
 @given(wishes, wishes)
 def test_agreed_shares_are_the_intersection_of_both_sides(ours, theirs):
-    assert agreed(ours, theirs) == agreed(theirs, ours)
-    assert set(agreed(ours, theirs)) == set(ours) & set(theirs)
+    assert agreed_shares(ours, theirs) == agreed_shares(theirs, ours)
+    assert set(agreed_shares(ours, theirs)) == set(ours) & set(theirs)
 
 
 def test_sharing_rules_requires_sharing_regions():

@@ -5,9 +5,9 @@ import pytest
 from replication.regions.importing.core import import_plan
 from replication.regions.importing.core.import_plan import (
     BadListing,
-    Listed,
+    ListedVersion,
     check_page,
-    piece_bytes,
+    fetch_part_bytes,
 )
 
 MIB = 2**20
@@ -15,7 +15,7 @@ MULTIPART = "0" * 32 + "-3"
 
 
 def keys(*names, size_bytes=1):
-    return [Listed(key=name, size_bytes=size_bytes) for name in names]
+    return [ListedVersion(key=name, size_bytes=size_bytes) for name in names]
 
 
 @pytest.mark.parametrize(
@@ -34,12 +34,12 @@ def test_listing_page_that_makes_no_progress_is_rejected(page):
 
 
 def test_invalid_keys_are_reported_and_metadata_is_sanitized():
-    assert import_plan.problem_of("../../etc/passwd") == ""
+    assert import_plan.key_problem("../../etc/passwd") == ""
     for key in ("", "a\x00b", "ä" * 513, "\ud800"):
-        assert import_plan.problem_of(key)
+        assert import_plan.key_problem(key)
     assert (
-        import_plan.clean_tag('"ABC"') == ""
-        and import_plan.clean_tag(f'"{MULTIPART}"') == MULTIPART
+        import_plan.normalize_etag('"ABC"') == ""
+        and import_plan.normalize_etag(f'"{MULTIPART}"') == MULTIPART
     )
     found = {"Name": "Gr\xc3\xbc\xc3\x9fe", "x": "=?UTF-8?Q?=C3=A4?=", "a b": "1", "own": "2"}
     assert import_plan.clean_metadata(found, "own") == {"name": "Grüße", "x": "ä"}
@@ -48,9 +48,9 @@ def test_invalid_keys_are_reported_and_metadata_is_sanitized():
 
 
 def test_part_size_follows_source_when_known():
-    assert piece_bytes(20 * MIB, MULTIPART, 8 * MIB, 5 * 2**30) == 8 * MIB
+    assert fetch_part_bytes(20 * MIB, MULTIPART, 8 * MIB, 5 * 2**30) == 8 * MIB
     # A first part that cannot be, or none: in one piece while that is small enough.
-    assert piece_bytes(20 * MIB, MULTIPART, 20 * MIB, 5 * 2**30) == 0
-    assert piece_bytes(100 * MIB, MULTIPART, 0, 5 * 2**30) == 64 * MIB
-    assert piece_bytes(20 * MIB, "0" * 32, 0, 10 * MIB) == 10 * MIB
-    assert piece_bytes(5 * 2**40, "0" * 32, 0, 5 * 2**30) * 10_000 >= 5 * 2**40
+    assert fetch_part_bytes(20 * MIB, MULTIPART, 20 * MIB, 5 * 2**30) == 0
+    assert fetch_part_bytes(100 * MIB, MULTIPART, 0, 5 * 2**30) == 64 * MIB
+    assert fetch_part_bytes(20 * MIB, "0" * 32, 0, 10 * MIB) == 10 * MIB
+    assert fetch_part_bytes(5 * 2**40, "0" * 32, 0, 5 * 2**30) * 10_000 >= 5 * 2**40

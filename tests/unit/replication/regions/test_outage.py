@@ -8,8 +8,8 @@ from replication.regions.outages.core.outage_effects import (
     Backlog,
     BucketFacts,
     RegionFacts,
-    without_nodes,
-    without_region,
+    predict_node_outage,
+    predict_region_outage,
 )
 
 NAMES = ("a", "b", "c")
@@ -36,13 +36,13 @@ def region(**fields):
 
 
 def test_outage_of_no_nodes_has_no_effect():
-    found = without_nodes([], region())
+    found = predict_node_outage([], region())
     assert (found.has_majority, found.refusing, found.degrading) == (True, (), ())
     assert (found.single, found.unreadable) == (Load(), Load())
 
 
 def test_losing_one_of_three_nodes_stops_only_synchronous_buckets():
-    found = without_nodes(["a"], region())
+    found = predict_node_outage(["a"], region())
     assert found.has_majority
     assert found.refusing == ("strict",)
     assert found.degrading == ("patient",)
@@ -53,14 +53,14 @@ def test_losing_one_of_three_nodes_stops_only_synchronous_buckets():
 
 
 def test_losing_two_of_three_nodes_loses_majority_and_some_bodies():
-    found = without_nodes(["a", "b"], region())
+    found = predict_node_outage(["a", "b"], region())
     assert found.refusing == ("most", "strict")
     assert found.single.bodies + found.unreadable.bodies == len(SHARDS)
     assert found.unreadable.bodies > 0
 
 
 def test_outage_includes_members_already_down():
-    found = without_nodes(["a"], region(reachable=frozenset({"a", "b"})))
+    found = predict_node_outage(["a"], region(reachable=frozenset({"a", "b"})))
     assert not found.has_majority
 
 
@@ -72,7 +72,7 @@ def test_region_outage_misses_backlog_and_new_writes():
         written_bytes_per_second=10,
         rate_bytes_per_second=60,
     )
-    found = without_region(backlog, lasts_seconds=100)
+    found = predict_region_outage(backlog, lasts_seconds=100)
     assert found.missing_seconds == 105
     assert found.missing_bytes == 2000
     assert found.catch_up_seconds == 40
@@ -80,5 +80,5 @@ def test_region_outage_misses_backlog_and_new_writes():
 
 def test_link_that_is_slower_than_its_writers_never_catches_up():
     slow = Backlog(destination="eu", written_bytes_per_second=10, rate_bytes_per_second=10)
-    assert without_region(slow, lasts_seconds=100).catch_up_seconds is None
-    assert without_region(Backlog(destination="eu"), lasts_seconds=100).catch_up_seconds == 0
+    assert predict_region_outage(slow, lasts_seconds=100).catch_up_seconds is None
+    assert predict_region_outage(Backlog(destination="eu"), lasts_seconds=100).catch_up_seconds == 0

@@ -7,8 +7,8 @@ import pytest
 
 from replication.regions.transforms.core.policy_rewriting import (
     Renaming,
-    fit,
-    fit_from_unknown_source,
+    rewrite_legacy_policy,
+    rewrite_policy,
 )
 from rs3gw.s3.core.policies.model import PolicyQuery, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
@@ -55,7 +55,7 @@ def check(fitted, here, there):
 def test_rewritten_resources_allow_no_more_and_differences_are_noted(old, new):
     for pattern, effect, field in product(PATTERNS, ("Allow", "Deny"), ("Resource", "NotResource")):
         text = document({"Effect": effect, field: ARN + pattern})
-        fitted = fit(text, renaming((old, new)))
+        fitted = rewrite_policy(text, renaming((old, new)))
         here, there = decider(text, "photos"), decider(fitted.text, "copy")
         check(fitted, here(), there())
         for key in (key for key in KEYS if key.startswith(old)):
@@ -69,7 +69,7 @@ def test_listing_prefix_conditions_follow_renamed_keys(old, new):
     for operator, effect, value in product(operators, ("Allow", "Deny"), ("a/*", "a/x", "b/", "*")):
         condition = {operator: {"s3:prefix": value}}
         text = document({"Effect": effect, "Resource": ARN + "photos", "Condition": condition})
-        fitted = fit(text, renaming((old, new)))
+        fitted = rewrite_policy(text, renaming((old, new)))
         here, there = decider(text, "photos"), decider(fitted.text, "copy")
         for key in (key for key in KEYS if key.startswith(old)):
             check(fitted, here(prefix=key), there(prefix=new + key.removeprefix(old)))
@@ -77,29 +77,31 @@ def test_listing_prefix_conditions_follow_renamed_keys(old, new):
 
 def test_new_prefix_opens_no_other_key_and_keeps_denies_of_everything():
     everything = {"Resource": ARN + "photos/*"}
-    allows = fit(document(everything), renaming(("", "new/")))
-    denies = fit(document(everything | {"Effect": "Deny"}), renaming(("", "new/")))
+    allows = rewrite_policy(document(everything), renaming(("", "new/")))
+    denies = rewrite_policy(document(everything | {"Effect": "Deny"}), renaming(("", "new/")))
     assert [decider(one.text, "copy")("/other") for one in (allows, denies)] == ["none", "deny"]
 
 
 def test_deny_of_top_level_listing_is_kept():
     condition = {"StringEquals": {"s3:prefix": ""}}
     text = document({"Effect": "Deny", "Resource": ARN + "photos", "Condition": condition})
-    there = decider(fit(text, renaming(("", "new/"))).text, "copy")
+    there = decider(rewrite_policy(text, renaming(("", "new/"))).text, "copy")
     assert [there(prefix=one) for one in ("", "ne", "new/", "new/a")] == [*["deny"] * 3, "none"]
 
 
 def test_deny_still_applies_when_rule_removes_its_tag():
     condition = {"StringEquals": {"s3:ExistingObjectTag/secret": "yes"}}
     text = document({"Effect": "Deny", "Resource": ARN + "photos/*", "Condition": condition})
-    fitted = fit(text, renaming(("", ""), changed_tags=("sec*",)))
+    fitted = rewrite_policy(text, renaming(("", ""), changed_tags=("sec*",)))
     assert decider(fitted.text, "copy")("/a") == "deny"
     assert "denies more in the copy: the rule changes the tag secret" in fitted.notes[0]
 
 
 def test_rules_with_different_prefixes_keep_denies_and_drop_allows():
     part = {"Resource": ARN + "photos/*/x"}
-    fitted = fit(document(part, part | {"Effect": "Deny"}), renaming(("a/", "1/"), ("b/", "2/")))
+    fitted = rewrite_policy(
+        document(part, part | {"Effect": "Deny"}), renaming(("a/", "1/"), ("b/", "2/"))
+    )
     there = decider(fitted.text, "copy")
     assert [there(key) for key in ("/1/x", "/2/x", "/2/y")] == ["deny", "deny", "none"]
     assert len(fitted.notes) == 2
@@ -107,16 +109,18 @@ def test_rules_with_different_prefixes_keep_denies_and_drop_allows():
 
 def test_policy_that_grows_too_large_loses_its_allows():
     text = document(*({"Resource": f"{ARN}photos/{number}"} for number in range(100)))
-    fitted = fit(text, renaming(("", "x" * 300)))
+    fitted = rewrite_policy(text, renaming(("", "x" * 300)))
     assert fitted.text is None
     assert "20480 bytes" in fitted.notes[0]
 
 
 @pytest.mark.parametrize("text", ["{}", "[", document({"Resource": ARN + "other/*"})])
 def test_unparsable_policy_is_not_changed(text):
-    assert fit(text, renaming(("", ""))).text == text
+    assert rewrite_policy(text, renaming(("", ""))).text == text
 
 
 def test_policy_needing_no_rewrite_keeps_its_bytes():
     text = document({"Resource": "*"})
-    assert fit(text, renaming(("", ""))).text == text == fit_from_unknown_source(text, "copy")
+    assert (
+        rewrite_policy(text, renaming(("", ""))).text == text == rewrite_legacy_policy(text, "copy")
+    )

@@ -9,8 +9,8 @@ from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.sending.link_breakers import outcome_of
-from replication.regions.core.region_checks import Verdict, clock_check, worst
-from replication.regions.s3_endpoints.errors import classify, translated
+from replication.regions.core.region_checks import Verdict, clock_check, worst_verdict
+from replication.regions.s3_endpoints.errors import classify, translate_errors
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of
 from rs3gw.common.allowed_addresses import refusal_reason
 
@@ -71,7 +71,7 @@ def test_slow_down_response_carries_retry_after():
     ],
 )
 def test_client_library_errors_are_translated(raised, expected):
-    with pytest.raises(expected), translated("http://far"):
+    with pytest.raises(expected), translate_errors("http://far"):
         raise raised
 
 
@@ -136,5 +136,5 @@ def test_clock_check_verdict_depends_on_skew():
     assert "behind" in clock_check(-20, "x").found
     assert clock_check(1000, "x").verdict is Verdict.FAILED
     assert clock_check(None, "x").verdict is Verdict.WARNING
-    assert worst([]) is Verdict.OK
-    assert worst(["ok", "failed", "warning"]) is Verdict.FAILED
+    assert worst_verdict([]) is Verdict.OK
+    assert worst_verdict(["ok", "failed", "warning"]) is Verdict.FAILED

@@ -21,23 +21,27 @@ def event(settings):
 
 
 def test_data_key_is_rewrapped_with_destination_keyring(event, settings):
-    sent = secrets_between_regions.for_region(event, PAIR)
+    sent = secrets_between_regions.seal_for_region(event, PAIR)
     assert "key" not in sent.payload["headers"]["encryption"]
     settings.RS3GW_CLUSTER_SECRET = "w" * 40
-    found = secrets_between_regions.from_region(sent, [PAIR]).payload["headers"]["encryption"]
+    found = secrets_between_regions.unseal_from_region(sent, [PAIR]).payload["headers"][
+        "encryption"
+    ]
     assert keyring.unwrap(found["key_id"], found["key"]) == DATA_KEY
 
 
 def test_wrong_pairing_secret_cannot_unseal_data_key(event):
     with pytest.raises(SealError):
-        secrets_between_regions.from_region(
-            secrets_between_regions.for_region(event, PAIR), ["q" * 40]
+        secrets_between_regions.unseal_from_region(
+            secrets_between_regions.seal_for_region(event, PAIR), ["q" * 40]
         )
 
 
 def test_unencrypted_object_event_is_unchanged():
     plain = ReplicationEvent(kind=EventKind.PUT_OBJECT, payload={"size": 1})
     assert (
-        secrets_between_regions.from_region(secrets_between_regions.for_region(plain, PAIR), [PAIR])
+        secrets_between_regions.unseal_from_region(
+            secrets_between_regions.seal_for_region(plain, PAIR), [PAIR]
+        )
         is plain
     )

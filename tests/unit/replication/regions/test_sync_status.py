@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from replication.regions.sync_status.core.in_sync import Evidence, Limits, judge
+from replication.regions.sync_status.core.in_sync import Evidence, EvidenceAgeLimits, evaluate_sync
 
-LIMITS = Limits(compared_seconds=3600, canary_seconds=150)
+LIMITS = EvidenceAgeLimits(compared_seconds=3600, canary_seconds=150)
 GOOD = Evidence(compared_age_seconds=100, is_equal=True, canary_age_seconds=10)
 
 
 def test_link_is_in_sync_only_with_all_three_kinds_of_evidence():
-    assert judge(GOOD, LIMITS).is_in_sync
-    assert not judge(Evidence(), LIMITS).is_in_sync
+    assert evaluate_sync(GOOD, LIMITS).is_in_sync
+    assert not evaluate_sync(Evidence(), LIMITS).is_in_sync
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ def test_link_is_in_sync_only_with_all_three_kinds_of_evidence():
     ],
 )
 def test_each_missing_piece_of_evidence_is_named(change, reason):
-    truth = judge(replace(GOOD, **change), LIMITS)
+    truth = evaluate_sync(replace(GOOD, **change), LIMITS)
     assert not truth.is_in_sync
     assert len(truth.reasons) == 1
     assert reason in truth.reasons[0]

@@ -1,6 +1,11 @@
 """Rules of several regions together."""
 
-from replication.regions.sync_status.core.rule_loops import Edge, Place, lossy_ring, warnings
+from replication.regions.sync_status.core.rule_loops import (
+    Edge,
+    Place,
+    transforming_loop_problem,
+    warnings,
+)
 
 A, B, C = (Place(region, "photos") for region in ("a", "b", "c"))
 
@@ -35,7 +40,7 @@ def test_missing_edge_of_a_mesh_is_named():
 
 def test_body_transform_in_replication_cycle_is_flagged():
     changing = rule(A, B, changes_bodies=True)
-    assert lossy_ring(changing, []) == ""
-    assert "both directions" in lossy_ring(changing, [rule(B, A)])
-    assert "both directions" in lossy_ring(rule(B, A), [changing])
+    assert transforming_loop_problem(changing, []) == ""
+    assert "both directions" in transforming_loop_problem(changing, [rule(B, A)])
+    assert "both directions" in transforming_loop_problem(rule(B, A), [changing])
     assert any("both directions" in text for text in warnings([changing, rule(B, A)]))

@@ -6,14 +6,14 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.regions.tracing.core.key_locations import (
-    Answer,
-    Leg,
-    LegState,
-    Served,
+    DeliveryPhase,
+    DeliveryStatus,
+    KeyReport,
     ServedKind,
+    ServedVersion,
     verdict,
 )
-from replication.regions.tracing.core.trace_summary import explain
+from replication.regions.tracing.core.trace_summary import explain_rules
 from rs3gw.common import hlc
 
 # 2026-12-17 10:30:00 UTC.
@@ -22,16 +22,18 @@ NOW_MS = 1_797_503_400_000
 
 def served(seq, kind=ServedKind.OBJECT, *, age_seconds=12):
     stamp = hlc.pack(NOW_MS - age_seconds * 1000, seq)
-    return Served(actor=256, seq=seq, hlc=stamp, version_id=f"v{seq}", kind=kind)
+    return ServedVersion(actor=256, seq=seq, hlc=stamp, version_id=f"v{seq}", kind=kind)
 
 
 OLDEST, OLD, NEW = served(1, age_seconds=90), served(2, age_seconds=60), served(3)
-THREE = [Answer(name=f"node-{i}", served=NEW) for i in (1, 2, 3)]
-RESTS = Leg(state=LegState.WAITING, reason="No route.", next_attempt_ms=NOW_MS + 65_000)
+THREE = [KeyReport(name=f"node-{i}", served=NEW) for i in (1, 2, 3)]
+RESTS = DeliveryStatus(
+    state=DeliveryPhase.WAITING, reason="No route.", next_attempt_ms=NOW_MS + 65_000
+)
 
 
 def verdict_text(members=THREE, west=None, leg=None, problem=""):
-    regions = [Answer(name="eu-west-1", served=west, problem=problem)]
+    regions = [KeyReport(name="eu-west-1", served=west, problem=problem)]
     legs = {} if leg is None else {"eu-west-1": leg}
     return verdict(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
 
@@ -49,22 +51,30 @@ def test_verdict_names_pending_change_and_its_reason():
         (NEW, None, "eu-west-1 has it."),
         (
             OLDEST,
-            Leg(state=LegState.WAITING),
+            DeliveryStatus(state=DeliveryPhase.WAITING),
             "has an older one; the newest version has waited for 12 s.",
         ),
         (served(4, age_seconds=0), None, "has a newer version, which was written elsewhere."),
         (
             None,
-            Leg(state=LegState.PARKED, reason="clock."),
+            DeliveryStatus(state=DeliveryPhase.PARKED, reason="clock."),
             "the newest version needs an operator: clock.",
         ),
-        (None, Leg(state=LegState.SKIPPED, reason="olga: old"), "was given up: olga: old."),
+        (
+            None,
+            DeliveryStatus(state=DeliveryPhase.SKIPPED, reason="olga: old"),
+            "was given up: olga: old.",
+        ),
         (
             served(4, ServedKind.DELETED, age_seconds=0),
             None,
             "It has since been deleted in eu-west-1.",
         ),
-        (None, Leg(state=LegState.DELIVERED), "not reached every node yet or was deleted since."),
+        (
+            None,
+            DeliveryStatus(state=DeliveryPhase.DELIVERED),
+            "not reached every node yet or was deleted since.",
+        ),
         (None, None, "does not have it; no rule sends the newest version there."),
     ],
 )
@@ -73,17 +83,21 @@ def test_verdict_describes_state_of_each_region(west, leg, said):
 
 
 def test_verdict_uses_delivery_state_for_unresponsive_region():
-    delivered = Leg(state=LegState.DELIVERED)
+    delivered = DeliveryStatus(state=DeliveryPhase.DELIVERED)
     assert verdict_text(problem="silent", leg=delivered).endswith(
         "eu-west-1 does not answer; the newest version was delivered there."
     )
-    stranger = Answer(name="minio", problem="of another make", can_answer=False)
+    stranger = KeyReport(name="minio", problem="of another make", can_answer=False)
     said = verdict(THREE, [stranger], known=[NEW], legs={"minio": RESTS}, now_ms=NOW_MS)
     assert "minio cannot be asked; the newest version has waited for 12 s" in said
 
 
 def test_verdict_names_lagging_and_unresponsive_members():
-    members = [THREE[0], Answer(name="node-2", served=OLD), Answer(name="node-3", problem="silent")]
+    members = [
+        THREE[0],
+        KeyReport(name="node-2", served=OLD),
+        KeyReport(name="node-3", problem="silent"),
+    ]
     said = verdict(members, [], known=[NEW], legs={}, now_ms=NOW_MS)
     assert said == (
         "On 1 of 3 nodes. node-2 has not received it yet. node-3 does not answer. "
@@ -93,12 +107,12 @@ def test_verdict_names_lagging_and_unresponsive_members():
 
 def test_verdict_reports_deleted_or_missing_key():
     gone = served(4, ServedKind.DELETE_MARKER)
-    members = [Answer(name="node-1", served=gone)]
+    members = [KeyReport(name="node-1", served=gone)]
     assert (
         verdict_text(members, west=gone)
         == "Deleted on 1 of 1 node. It is deleted in eu-west-1 too."
     )
-    nothing = [Answer(name="node-1")]
+    nothing = [KeyReport(name="node-1")]
     assert verdict_text(nothing) == "No node of this region has it. eu-west-1 does not have it."
 
 
@@ -123,7 +137,7 @@ def test_trace_explains_why_each_rule_does_not_send_key():
         origin_region="us-east-1",
         created_at_ms=NOW_MS,
     )
-    found = explain(rules, event, own_region="us-east-1", retention_seconds=60)
+    found = explain_rules(rules, event, own_region="us-east-1", retention_seconds=60)
     assert {one.rule for one in found if one.is_chosen} == {"first", "elsewhere"}
     reasons = {one.rule: one.reason for one in found}
     assert reasons == {

@@ -4,13 +4,18 @@ from dataclasses import replace
 
 import pytest
 
-from replication.regions.tracing.core.key_locations import Leg, LegState, Served, ServedKind
+from replication.regions.tracing.core.key_locations import (
+    DeliveryPhase,
+    DeliveryStatus,
+    ServedKind,
+    ServedVersion,
+)
 from replication.regions.tracing.core.timeline import is_readable, steps
 from replication.regions.tracing.core.trace_summary import summarise
 
-OLD = Served(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
-NEW = Served(actor=256, seq=2, hlc=2 << 16, version_id="v2", kind=ServedKind.OBJECT)
-NEWER = Served(actor=512, seq=1, hlc=3 << 16, version_id="v3", kind=ServedKind.OBJECT)
+OLD = ServedVersion(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
+NEW = ServedVersion(actor=256, seq=2, hlc=2 << 16, version_id="v2", kind=ServedKind.OBJECT)
+NEWER = ServedVersion(actor=512, seq=1, hlc=3 << 16, version_id="v3", kind=ServedKind.OBJECT)
 
 
 def place(name, served=None, problem=""):
@@ -58,21 +63,21 @@ def story(west=None, leg=None, *, rules=(), members=None, problem=""):
         (NEW, None, [rule()], "Everywhere it should be: in this region and eu-west-1", "ok"),
         (
             None,
-            Leg(state=LegState.PARKED, cause="config_error", reason="403"),
+            DeliveryStatus(state=DeliveryPhase.PARKED, cause="config_error", reason="403"),
             [rule()],
             "Not in eu-west-1, because it refuses our key (403)",
             "bad",
         ),
         (
             OLD,
-            Leg(state=LegState.WAITING, reason="the lane is paused"),
+            DeliveryStatus(state=DeliveryPhase.WAITING, reason="the lane is paused"),
             [rule()],
             "Not in eu-west-1 yet: the lane is paused",
             "warn",
         ),
         (
             None,
-            Leg(state=LegState.NOT_MEANT),
+            DeliveryStatus(state=DeliveryPhase.NOT_MEANT),
             [rule(is_chosen=False, reason="the tag tier is not 'premium'")],
             "Not in eu-west-1, because the rule excludes it: the tag tier is not 'premium'",
             "info",
@@ -93,7 +98,7 @@ def story(west=None, leg=None, *, rules=(), members=None, problem=""):
         ),
         (
             None,
-            Leg(state=LegState.SKIPPED, reason="olga: not needed"),
+            DeliveryStatus(state=DeliveryPhase.SKIPPED, reason="olga: not needed"),
             [rule()],
             "Not in eu-west-1, because it was given up: olga: not needed",
             "warn",
@@ -113,7 +118,11 @@ def test_summary_flags_lagging_and_unresponsive_nodes():
 
 
 def test_region_that_cannot_be_queried_shows_delivery_state():
-    found = story(leg=Leg(state=LegState.DELIVERED), problem="it cannot be asked", rules=[rule()])
+    found = story(
+        leg=DeliveryStatus(state=DeliveryPhase.DELIVERED),
+        problem="it cannot be asked",
+        rules=[rule()],
+    )
     assert (found.tone, found.regions[0].state) == ("ok", "Delivered")
 
 
@@ -124,8 +133,8 @@ def test_headline_reports_key_missing_from_all_nodes():
 
 
 def test_timeline_lists_rule_checks_failures_and_next_attempt():
-    failed = Leg(
-        state=LegState.RETRY,
+    failed = DeliveryStatus(
+        state=DeliveryPhase.RETRY,
         attempts=3,
         cause="database_busy",
         reason="OperationalError: locked",
@@ -146,7 +155,7 @@ def test_timeline_lists_rule_checks_failures_and_next_attempt():
 
 
 def test_event_in_unknown_format_is_unreadable():
-    leg = Leg(state=LegState.WAITING)
+    leg = DeliveryStatus(state=DeliveryPhase.WAITING)
     assert is_readable(event(leg))
     assert not is_readable({})
     assert not is_readable({**event(), "written_at": 7})

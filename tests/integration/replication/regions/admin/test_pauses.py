@@ -46,9 +46,9 @@ def test_pausing_all_does_not_end_an_earlier_pause(api, region, monkeypatch):
     region_writes.save_region(name="ap-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40)
     api.post("/api/regions/ap-1/pause")
     api.post("/api/replication/pause", {"until": clock.utcnow() + timedelta(hours=1)})
-    assert region_pauses.current().keys() == {"ap-1", "eu-west-1"}
+    assert region_pauses.current_pauses().keys() == {"ap-1", "eu-west-1"}
     pass_hours(monkeypatch, 2)
-    assert region_pauses.current().keys() == {"ap-1"}
+    assert region_pauses.current_pauses().keys() == {"ap-1"}
     assert all(row["is_enabled"] for row in api.post("/api/replication/resume").json())
 
 
@@ -59,7 +59,7 @@ def test_invalid_or_unauthorized_pause_is_refused(console, region, monkeypatch):
     console.force_login(people.make_person(username="vera", role="viewer"))
     for path in ("/admin/pause/", "/admin/resume/", "/api/replication/pause"):
         assert console.post(path, {}).status_code == 403
-    assert not region_pauses.current()
+    assert not region_pauses.current_pauses()
 
 
 @pytest.mark.parametrize("judged_max", [1, 1000])

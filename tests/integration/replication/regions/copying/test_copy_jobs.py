@@ -154,12 +154,12 @@ def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
     job = CopyJob.objects.get(name="backfill:out")
     controls.pause(job, author="olga")
     assert (job.state, job.changed_by) == ("paused", "olga")
-    job_scheduler.work()
+    job_scheduler.run_job_round()
     assert finish(job.name).sent_objects == 0
     with pytest.raises(ControlError):
         controls.pause(job, author="olga")
     controls.resume(job, author="olga")
-    job_scheduler.work()
+    job_scheduler.run_job_round()
     job.refresh_from_db()
     assert (job.state, job.sent_objects) == ("done", 5)
     with pytest.raises(ControlError):
@@ -182,7 +182,7 @@ def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
     put(old, "missed")
     ReplicationEventRecord.objects.all().delete()
     Lane.objects.update(state="resync")
-    job_scheduler.begin_resyncs()
+    job_scheduler.start_due_resyncs()
     assert set(Lane.objects.values_list("state", flat=True)) == {"running"}
     assert finish("resync:eu-west-1").sent_objects == 1
     with regions.at(WEST):
@@ -193,12 +193,12 @@ def test_copies_are_verified_periodically(regions, west, old, finish, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
-    job_scheduler.begin_comparisons()
-    job_scheduler.begin_comparisons()
+    job_scheduler.start_due_comparisons()
+    job_scheduler.start_due_comparisons()
     job = finish("verify:eu-west-1")
     assert (job.run, job.state, job.is_equal) == (1, "done", True)
     lanes.ensure_lanes()
-    assert {link.evidence.is_equal for link in canaries.links()} == {True}
+    assert {link.evidence.is_equal for link in canaries.link_statuses()} == {True}
 
 
 def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, finish):

@@ -104,7 +104,7 @@ def test_commands_compare_buckets_and_control_jobs(regions, rule, finish, capsys
     finish("backfill:out")
     capsys.readouterr()
     # A worker would take the job up while the command waits.
-    monkeypatch.setattr(jobs.clock, "sleep", lambda _: job_scheduler.work())
+    monkeypatch.setattr(jobs.clock, "sleep", lambda _: job_scheduler.run_job_round())
     call_command("compare", region=WEST, bucket="photos", json=True)
     told = json.loads(capsys.readouterr().out)
     assert (told["state"], told["done_objects"], told["differing"]) == ("done", 5, 0)

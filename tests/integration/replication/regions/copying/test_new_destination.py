@@ -255,7 +255,7 @@ def test_stand_in_version_from_another_region_is_parked(regions, photos):
 
 def status():
     process_state.reset()
-    return version_status.of_version("photos", selectors.find_entry(bucket(), "b")).status
+    return version_status.replication_status("photos", selectors.find_entry(bucket(), "b")).status
 
 
 def test_destination_change_reports_members_needing_upgrade(
@@ -294,12 +294,14 @@ def test_region_sees_only_its_own_writes_in_foreign_bucket(
     place = {"bucket": "theirs", "incarnation": "0" * 32, "account": "root"}
     span = {"after": "", "until": "", "through": 2**62, "has_same_keys": True, "sum": "0"}
     with regions.at(WEST):
-        answer = copy_answers.answer(EAST, {**place, **span, "count": 0, "items": []})
+        answer = copy_answers.handle_comparison(EAST, {**place, **span, "count": 0, "items": []})
         assert "secret" not in json.dumps(answer)
-        assert key_trace.answer_region(EAST, {**place, "key": "0-secret-1"}) == {"served": None}
-        assert key_trace.answer_region(EAST, {**place, "key": "b"})["served"]
+        assert key_trace.handle_region_query(EAST, {**place, "key": "0-secret-1"}) == {
+            "served": None
+        }
+        assert key_trace.handle_region_query(EAST, {**place, "key": "b"})["served"]
         asked = {"bucket": "theirs", "account": "bob"}
-        assert key_trace.answer_region(EAST, asked) == {"versioning": None}
+        assert key_trace.handle_region_query(EAST, asked) == {"versioning": None}
 
 
 def test_verify_reports_objects_missing_when_destination_refuses_source(regions, photos, compare):

@@ -111,7 +111,7 @@ def test_delete_hold_is_replicated_and_any_node_can_decide(regions, paired):
     delete(paired, "k0", "k1", "k2")
     deliver(WEST)
     with regions.at(WEST):
-        held_deletes.settle()
+        held_deletes.apply_decisions()
         hold = DeleteHold.objects.get()
         told = registers.read("delete-hold", hold.name)
         assert (told["held"], told["state"]) == (3, "held")
@@ -121,7 +121,7 @@ def test_delete_hold_is_replicated_and_any_node_can_decide(regions, paired):
         assert (hold.state, hold.decision) == ("held", "released")
         assert len(texts("photos")) == 5
         DeleteHold.objects.update(node_id=identity.load().node_id)
-        held_deletes.settle()
+        held_deletes.apply_decisions()
         assert len(texts("photos")) == 2
         assert registers.read("delete-hold", hold.name)["state"] == "released"
 

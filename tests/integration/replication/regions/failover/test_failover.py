@@ -58,8 +58,8 @@ class Sites:
 
     def work(self, site, *, delivers=True):
         with self.at(site):
-            report_exchange.sync(OTHER[site])
-            supervision.take_steps(OTHER[site])
+            report_exchange.exchange_reports(OTHER[site])
+            supervision.advance_failovers(OTHER[site])
             if not self.regions.is_down:
                 turns.run_jobs(CopyJob.objects.filter(state="running"))
                 if delivers:
@@ -158,7 +158,7 @@ def test_write_missed_by_lane_is_reported_and_copied_during_failover(sites):
     with sites.at(WEST):
         operator_steps.compare(EAST, author="admin")
         sites.work(EAST)
-        (found,) = takeover_plan.make(EAST).buckets[0].differences
+        (found,) = takeover_plan.build_plan(EAST).buckets[0].differences
         assert (found.left, found.sample, set(texts("copies"))) == (1, ("missed",), {"first"})
     sites.promote(WEST)
     sites.settle()
@@ -173,7 +173,7 @@ def test_old_site_accepts_writes_again_after_drain_timeout(holding, monkeypatch)
     assert phase() is Phase.CANCELLED
     holding.regions.is_down = False
     with holding.at(WEST):
-        report_exchange.sync(EAST)
+        report_exchange.exchange_reports(EAST)
     assert holding.writable() == [EAST, WEST]
     assert holding.rules_on() == {EAST: [True], WEST: []}
 
@@ -193,7 +193,7 @@ def test_unresponsive_node_keeps_site_from_being_drained(holding, monkeypatch):
     silent = replace(cluster.self_info(), node_id="node-2", state="failed")
     deliver(WEST)
     monkeypatch.setattr(cluster, "peers", lambda: [silent])
-    supervision.take_steps(WEST)
+    supervision.advance_failovers(WEST)
     assert phase() is Phase.HOLDING
 
 
@@ -204,7 +204,7 @@ def test_forced_failover_estimates_loss_and_delivers_late_writes(sites, monkeypa
     sites.write(EAST, "unknown")
     with sites.at(WEST), monkeypatch.context() as later:
         pass_seconds(later, 600)
-        (row,) = takeover_plan.make(EAST).buckets
+        (row,) = takeover_plan.build_plan(EAST).buckets
         assert (row.missing_changes, row.missing_bytes) == (1, 1)
         assert row.seconds_at_risk >= 600
         assert row.estimated_changes >= 20
@@ -294,8 +294,8 @@ def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
     assert sites.writable() == [WEST]
     assert put(selectors.get_bucket("taken"), "still-writable")
     with sites.at(WEST):
-        assert takeover_plan.make(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
-        assert set(main_sites.made_with(EAST)) == {"copies"}
+        assert takeover_plan.build_plan(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
+        assert set(main_sites.decisions_with(EAST)) == {"copies"}
         with pytest.raises(ControlError, match="deleted cannot fail over"):
             operator_steps.promote(EAST, buckets=["deleted"], force=True, author="admin")
 
@@ -318,7 +318,7 @@ def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
 def test_failover_decision_with_wrong_bucket_pair_is_ignored(sites, name_there):
     wrong = Decision(bucket=name_there, other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
     with sites.at(WEST):
-        report_exchange.ask(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
+        report_exchange.call_region(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
     assert sites.writable() == [EAST, WEST]
 
 
@@ -328,18 +328,18 @@ def test_failover_decisions_require_shared_bucket_and_agreement(sites):
 
     def tell(**fields):
         with sites.at(WEST):
-            report_exchange.ask(EAST, FAILOVER, {"decisions": [asdict(valid) | fields]})
+            report_exchange.call_region(EAST, FAILOVER, {"decisions": [asdict(valid) | fields]})
 
     tell(other_bucket="private")
     for wrong in ({"at_ms": "1"}, {"at_ms": 2**52}, {"main": "ap-1"}, {"phase": "x"}):
         with pytest.raises(PeerError, match="invalid"):
             tell(**wrong)
     with pytest.raises(ControlError, match="no bucket for this drill"):
-        drill_buckets.answer(WEST, "photos", "remove")
+        drill_buckets.handle_drill_step(WEST, "photos", "remove")
     sites.share(EAST, [])
     with pytest.raises(PeerError, match="has not agreed"):
         tell()
-    assert not main_sites.by_region()
+    assert not main_sites.decisions_by_region()
 
 
 def test_failover_is_refused_for_bucket_with_no_replicated_data(sites, west):
@@ -359,7 +359,7 @@ def test_read_through_is_reversed_and_offered_after_commit(
     sites, monkeypatch, django_capture_on_commit_callbacks
 ):
     offered = []
-    monkeypatch.setattr("replication.regions.serving.allowed_buckets.send", offered.append)
+    monkeypatch.setattr("replication.regions.serving.allowed_buckets.send_offer", offered.append)
     BucketReplicationConfig.objects.update(read_through=True)
     with django_capture_on_commit_callbacks(execute=True):
         sites.promote(WEST, force=True)
@@ -374,7 +374,7 @@ def test_change_awaiting_retry_is_counted_once_in_failover_plan(sites):
     for cursor in (lane.cursor, event.position):
         Lane.objects.update(cursor=cursor)
         with sites.at(WEST):
-            (row,) = takeover_plan.make(EAST).buckets
+            (row,) = takeover_plan.build_plan(EAST).buckets
         assert (row.missing_changes, row.missing_bytes) == (1, 1)
 
 

@@ -170,12 +170,12 @@ def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
 
 def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
     bandwidth_limits.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
-    allowed_buckets.save(WEST, [NAME, f"{NAME}/alice"])
+    allowed_buckets.save_offer(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):
         recreate_for(owner)
         throttling.clear_limit_cache()
         assert bool(throttling.rule_limits(rule.to_rule())) == applies
-        assert bool(allowed_buckets.sources_of(NAME, owner)) == applies
+        assert bool(allowed_buckets.source_regions(NAME, owner)) == applies
 
 
 @pytest.mark.parametrize(("owner", "is_served"), [("alice", True), ("bob", False)])
@@ -184,12 +184,14 @@ def test_read_through_serves_only_a_bucket_of_the_same_owner(
 ):
     def ask(region, path, question, *_):
         with regions.at(region):
-            return getclosurevars(read_answers.entry.function).nonlocals["function"](WEST, question)
+            return getclosurevars(read_answers.handle_entry_request.function).nonlocals["function"](
+                WEST, question
+            )
 
     save_rule("first", read_through=True, sends_offer=False)
-    monkeypatch.setattr(region_requests, "ask", ask)
+    monkeypatch.setattr(region_requests, "call_region", ask)
     with regions.at(WEST):
-        entry, _, _ = remote_reads.find([EAST], create(owner), "of-alice", None)
+        entry, _, _ = remote_reads.find_remote_version([EAST], create(owner), "of-alice", None)
     assert (entry is not None) == is_served
 
 
@@ -203,7 +205,7 @@ def test_former_owners_delete_hold_does_not_affect_next_owner(rule, settings):
         # The guard counts only deletes of objects that are older than its window.
         for key in keys:
             ObjectVersion.objects.filter(bucket=bucket, key=key).update(state="live", hlc=1)
-        held = delete_counts.screen(deletes, WEST)[1]
+        held = delete_counts.split_held_deletes(deletes, WEST)[1]
         ObjectVersion.objects.filter(bucket=bucket).delete()
         return len(held)
 

@@ -60,7 +60,9 @@ def refusals():
 
 
 def check_permission(source, destination):
-    return permission.ask(WEST, bucket=get_bucket(source), destination_bucket=destination)
+    return permission.request_permission(
+        WEST, bucket=get_bucket(source), destination_bucket=destination
+    )
 
 
 def put_public(bucket, key):

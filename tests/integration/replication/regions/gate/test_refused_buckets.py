@@ -39,7 +39,7 @@ MANUAL = Path(__file__).parents[5] / "docs" / "connect-a-region.md"
 @pytest.fixture
 def archive(regions, west, monkeypatch):
     """Bob's bucket, with a rule to a bucket of that name that Alice has in the west."""
-    monkeypatch.setattr(resending, "ASK_EVERY_SECONDS", 0)
+    monkeypatch.setattr(resending, "RECHECK_INTERVAL_SECONDS", 0)
     monkeypatch.setattr(large_transfers, "wake_streams", lambda streams: None)
     with regions.at(WEST):
         bucket_writes.create_bucket(name="archive", owner="alice")
@@ -64,7 +64,7 @@ def send():
 
 def work():
     """Do what the worker does in a round."""
-    resending.watch()
+    resending.recheck_refused_buckets()
     for job in CopyJob.objects.filter(state="running"):
         turns.run_turn(job)
     send()
@@ -81,13 +81,15 @@ def in_west(regions, name):
 
 
 def state_of(name):
-    [state] = rule_states.states(BucketReplicationConfig.objects.filter(name=name)).values()
+    [state] = rule_states.states_by_rule_id(
+        BucketReplicationConfig.objects.filter(name=name)
+    ).values()
     return state
 
 
 def status_of(bucket, key):
     process_state.reset()
-    return version_status.of_version(bucket.name, find_entry(bucket, key)).status
+    return version_status.replication_status(bucket.name, find_entry(bucket, key)).status
 
 
 def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archive):
@@ -97,7 +99,7 @@ def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archiv
     work()
 
     assert "s3:ReplicateObject" in state_of("archive").refusal
-    assert "archive: eu-west-1 refuses" in canaries.links()[0].truth.reasons[0]
+    assert "archive: eu-west-1 refuses" in canaries.link_statuses()[0].truth.reasons[0]
     with regions.at(WEST):
         assert [one.can_be_opened for one in incoming.refused_changes()] == [True]
 
@@ -107,7 +109,7 @@ def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archiv
     assert in_west(regions, "archive") == {"a": "x"}
     assert (state_of("archive").refusal, failures.failures()) == ("", [])
     regions.requests.clear()
-    assert not resending.watch()
+    assert not resending.recheck_refused_buckets()
     assert regions.requests == []
 
 
@@ -183,7 +185,7 @@ def test_refused_bucket_does_not_block_other_buckets(
     ]
     assert failures.blocked_links() == {}
     assert [late.rule for late in rpo_targets.missed_targets()] == ["archive"]
-    assert [one.bucket for one in lag_reports.of_node(WEST) if one.blocker] == ["archive"]
+    assert [one.bucket for one in lag_reports.node_reports(WEST) if one.blocker] == ["archive"]
 
 
 def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settings):
@@ -224,7 +226,7 @@ def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     assert member_progress.local_trimmed_frontiers() == selectors.frontiers()
     assert not ObjectVersion.objects.filter(bucket=photos).exists()
     assert state_of("archive").refusal
-    assert next(one.blocker for one in lag_reports.of_node(WEST) if one.bucket == "archive")
+    assert next(one.blocker for one in lag_reports.node_reports(WEST) if one.bucket == "archive")
     open_archive(regions)
     work()
     assert in_west(regions, "archive") == {"a": "x"}
@@ -239,7 +241,7 @@ def test_changes_beyond_parked_limit_are_pending_until_backfilled(regions, archi
     assert (state_of("archive").parked, status_of(archive, "a")) == (2, "FAILED")
 
     open_archive(regions)
-    resending.watch()
+    resending.recheck_refused_buckets()
     assert status_of(archive, "a") == "PENDING"
     work()
 
@@ -270,11 +272,11 @@ def test_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, ar
     put(archive, "a")
     send()
     regions.is_down = True
-    resending.watch()
+    resending.recheck_refused_buckets()
     assert RefusedBucket.objects.exists()
 
     rule_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
-    resending.watch()
+    resending.recheck_refused_buckets()
 
     assert (RefusedBucket.objects.exists(), failures.failures()) == (False, [])
 
@@ -299,16 +301,16 @@ def test_parked_changes_can_be_skipped_per_bucket(regions, archive, photos):
 def test_preview_and_connection_test_warn_of_refused_bucket(regions, archive, photos):
     def warnings(name):
         rule = BucketReplicationConfig.objects.get(name=name).to_rule()
-        return " ".join(destination_checks.warnings_of(rule))
+        return " ".join(destination_checks.destination_warnings(rule))
 
     assert warnings("photos") == ""
     assert "is not opened to bob" in warnings("archive")
-    assert [check.verdict for check in destination_checks.of_region(WEST)] == ["warning"]
+    assert [check.verdict for check in destination_checks.check_region_buckets(WEST)] == ["warning"]
 
     open_archive(regions)
 
     assert "keeps its own policy" in warnings("archive")
-    assert [check.verdict for check in destination_checks.of_region(WEST)] == ["ok"]
+    assert [check.verdict for check in destination_checks.check_region_buckets(WEST)] == ["ok"]
 
 
 def pass_archive_to_carol(bucket, west):
@@ -327,15 +329,15 @@ def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, wes
     Delivery.objects.update(cause=cause)
     parked = state_of("archive").parked
     ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(minutes=5))
-    resending.watch()
+    resending.recheck_refused_buckets()
     pass_archive_to_carol(archive, west)
     assert (state_of("archive").parked, state_of("of-carol").parked) == (parked, 0)
 
     regions.is_down = True
-    resending.watch()
+    resending.recheck_refused_buckets()
     assert (state_of("of-carol").parked, state_of("of-carol").problem) == (0, "")
     assert rpo_targets.missed_targets() == []
-    assert [one.blocker for one in lag_reports.of_node(WEST)] == [""]
+    assert [one.blocker for one in lag_reports.node_reports(WEST)] == [""]
 
 
 def test_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
@@ -354,7 +356,7 @@ def test_former_owners_paused_copy_job_does_not_block_failover(west, archive):
     controls.pause(CopyJob.objects.get(), author="")
     pass_archive_to_carol(archive, west)
     turns.run_turn(CopyJob.objects.get(state="running"))
-    assert not lag_reports.of_region(WEST)["archive"].is_copying
+    assert not lag_reports.region_reports(WEST)["archive"].is_copying
 
 
 def test_delete_refused_by_lock_is_skipped_when_rule_is_deleted(regions, photos):
@@ -372,8 +374,8 @@ def test_delete_refused_by_lock_is_skipped_when_rule_is_deleted(regions, photos)
         )
     object_writes.delete_object(bucket=find_bucket("photos"), key="a", version_id=version_id)
     send()
-    resending.watch()
+    resending.recheck_refused_buckets()
     assert Delivery.objects.get().state == "parked"
     rule_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
-    resending.watch()
+    resending.recheck_refused_buckets()
     assert Delivery.objects.get().state == "skipped"

@@ -82,7 +82,7 @@ def test_bucket_is_usable_during_import(origin):
 
     job = run_import(job)
     assert (job.state, job.phase) == ("running", "ready")
-    assert "finish" in import_jobs.advice_of(job)
+    assert "finish" in import_jobs.operator_advice(job)
     assert job.total_objects == job.done_objects == 6
     assert job.total_bytes == job.done_bytes == 5 + 4 * 3 + len(large)
     first = entry_of("a/ä b+c")
@@ -199,10 +199,10 @@ def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
     job = start_import(origin)
     for owner, is_served in (("root", True), ("bob", False)):
         bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
-        assert import_jobs.advice_of(job).endswith("was deleted. Cancel the import.")
+        assert import_jobs.operator_advice(job).endswith("was deleted. Cancel the import.")
         bucket = bucket_writes.create_bucket(name="here", owner=owner)
         read_through.forget()
-        assert bool(read_through.seek(bucket, "private", is_stored=False)) == is_served
+        assert bool(read_through.find_at_source(bucket, "private", is_stored=False)) == is_served
     turns.run_jobs([job])
     assert (job.state, selectors.is_bucket_empty(bucket)) == ("cancelled", True)
     assert "another account has its name" in job.last_error

@@ -66,7 +66,7 @@ def names(monkeypatch, trap):
 
 
 def access(trap, name=NAME):
-    return endpoint_client.Access(
+    return endpoint_client.EndpointConfig(
         endpoint=f"http://{name}:{trap.port}",
         signing_region="us-east-1",
         addressing="path",

@@ -7,7 +7,7 @@ from replication.log.sending import link_breakers
 from replication.log.writes import object_writes, quorum_reads
 from replication.models import Lane, PeerLink, RegionPairing, UnconfirmedKey
 from replication.regions.s3_endpoints import key_rechecks
-from replication.regions.s3_endpoints.core import IDENTITY_NAME, Identity
+from replication.regions.s3_endpoints.core import IDENTITY_NAME, SourceIdentity
 from rs3gw.common import clock, hlc
 
 
@@ -18,7 +18,7 @@ def link():
 def recheck_keys():
     """Let every noted key be due, and look at them."""
     UnconfirmedKey.objects.update(next_look_at=clock.utcnow())
-    return key_rechecks.recheck_due()
+    return key_rechecks.recheck_due_keys()
 
 
 def test_wrong_credentials_stop_link_with_config_error(far):
@@ -116,7 +116,7 @@ def test_newer_remote_copy_unknown_to_this_node_is_kept(far):
 
 def replica_metadata(far, stamp):
     """Return the metadata of a copy that a node sent which this one does not know."""
-    identity = Identity(actor=4096, seq=9, hlc=stamp, version_id="null", content="0" * 64)
+    identity = SourceIdentity(actor=4096, seq=9, hlc=stamp, version_id="null", content="0" * 64)
     return {IDENTITY_NAME: identity.to_text()}
 
 

@@ -153,7 +153,7 @@ def sent(far):
     from replication.models import ReplicationRegion
     from replication.regions.s3_endpoints import endpoint_connection
 
-    [access] = endpoint_connection.accesses_of(ReplicationRegion.objects.get(name="far"))
+    [access] = endpoint_connection.endpoint_configs(ReplicationRegion.objects.get(name="far"))
     client = endpoint_connection.connect(ReplicationRegion.objects.get(name="far"), "x").client
     assert access.endpoint == far.server.url
     names = []

@@ -84,7 +84,7 @@ def test_large_and_transformed_uploads_are_verified(connect, monkeypatch, kind):
 
 def test_verify_detects_and_repairs_changed_remote_bytes(connect, settings, monkeypatch):
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr("replication.regions.copying.compare_and_copy.SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr("replication.regions.copying.compare_and_copy.RECHECK_DELAY_SECONDS", 0)
     far = connect("amazon")
     far.put("a", b"text a")
     far.put("b", b"text b")

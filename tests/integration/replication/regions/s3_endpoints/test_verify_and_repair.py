@@ -34,7 +34,7 @@ KEYS = ("a", "b", "c", "d")
 def copied(far, settings, monkeypatch):
     """A bucket of four objects with its copy; what was written just now is compared too."""
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr(compare_and_copy, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(compare_and_copy, "RECHECK_DELAY_SECONDS", 0)
     for key in KEYS:
         far.put(key, f"text {key}".encode())
     assert work("backfill:out").state == "done"
@@ -229,11 +229,11 @@ def test_permanently_deleted_version_is_repaired_only_once(versioned, settings):
 
 def test_scheduled_verify_marks_region_in_sync(copied, settings):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
-    job_scheduler.begin_comparisons()
+    job_scheduler.start_due_comparisons()
     assert work("verify:far").is_equal
     copied.send()
     assert Lane.objects.filter(destination="far").exists()
-    [link] = [link for link in canaries.links() if link.destination == "far"]
+    [link] = [link for link in canaries.link_statuses() if link.destination == "far"]
     assert link.evidence.is_equal and link.evidence.compared_age_seconds is not None
 
 
