@@ -1,4 +1,4 @@
-"""Buckets and connections at S3 endpoints that no rule may write to, whoever saves it.
+"""Buckets and connections at S3 endpoints that no rule may write to, regardless of its author.
 
 `rs3gw check --upgrade` calls `refusal_reason` on the tables of an earlier release, so no query here
 reads whole rows.

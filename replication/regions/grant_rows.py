@@ -1,4 +1,4 @@
-"""Keeps the rows of grants and claimed buckets in step with their registers.
+"""Keeps the rows of grants and claimed buckets in sync with their registers.
 
 Members of an earlier release do not know these registers, and would hold up the settings behind
 them. So a change that no admin waits for is first marked `unsent` in its row, where it counts at
@@ -104,7 +104,7 @@ def _apply_grant(name: str, value: Any) -> None:
     buckets, unsent = sorted(value["buckets"]), Unsent.NOTHING
     known = rows.filter(is_from_upgrade=True).first()
     if known is not None and is_from_upgrade(value):
-        # Each node makes such a grant from the rules that it saw, so they are joined.
+        # Each node derives such a grant from the rules that it saw, so they are merged.
         if known.unsent == Unsent.DELETE:
             return
         if set(known.buckets) - set(buckets):

@@ -57,7 +57,7 @@ def accepted_secrets(region_name: str) -> Sequence[str]:
 
 
 def agreed_shares(region_name: str) -> Mapping[Share, int]:
-    """Return what this region and another one share, and since when in ms since 1970."""
+    """Return the kinds shared with another region, and since when in ms since 1970."""
     row = database.fetch_one(_SHARES, (region_name,))
     if row is None:
         return {}
@@ -83,7 +83,7 @@ def _agreed_shares_of(row: RegionPairing) -> Mapping[Share, int]:
 
 
 def shared_event_filter(region_name: str) -> Callable[[ReplicationEvent], bool]:
-    """Return `is_shared_event` for one region, with the settings that it shares now."""
+    """Return an event filter for one region, with the settings that it shares now."""
     return partial(is_shared_event, region_name=region_name, shared=agreed_shares(region_name))
 
 
@@ -93,7 +93,7 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
         return False
     scope, name = _register_of(event)
     share = shares.share_needed_to_send(scope, name, event.payload.get("value"), to=region_name)
-    # This region passes on changes of its own regions and rules, whoever made them.
+    # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
     return is_ours and share in shared
 
@@ -105,7 +105,7 @@ def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, st
     if share is None:
         return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
     if share not in agreed_shares(region_name):
-        # This node may not have heard yet of what was agreed a moment ago.
+        # This node may not have received a recent agreement yet.
         return "retry", f"{own} does not share {share} with {region_name}"
     value = event.payload.get("value")
     if value is not None and not isinstance(value, dict):

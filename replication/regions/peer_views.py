@@ -1,4 +1,4 @@
-"""Answers paired regions, and members that trace a key or compare conflict strategies."""
+"""Handles requests of paired regions, and members' requests for traces and conflict strategies."""
 
 import hashlib
 import shutil
@@ -57,7 +57,7 @@ class CanaryLost(RequestRefused):
 
 @serve(COPIES)
 def copies(caller: Caller, question: dict[str, Any]) -> dict[str, Any]:
-    """Answer whether a range of keys is the same here, or which items are missing."""
+    """Return whether a range of keys is the same here, or which items are missing."""
     with parsing_request():
         return copy_answers.handle_comparison(caller.region, question)
 
@@ -82,7 +82,7 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
 
 @serve(NEXT_KEY, {SealError: 400})
 def next_key(caller: Caller, request: SealedKey) -> None:
-    """Take the next key of a paired region."""
+    """Accept the next key of a paired region."""
     with parsing_request():
         key = pairing.unseal_next_key(caller.region, request["key"])
     pairing.accept_next_key(caller.region, key, author=f"region {caller.region}")
@@ -90,13 +90,13 @@ def next_key(caller: Caller, request: SealedKey) -> None:
 
 @serve(SHARES)
 def shares(caller: Caller, offer: dict[str, Any]) -> dict[str, Any]:
-    """Record the settings that a paired region offers to share; answer this region's offer."""
+    """Record the settings that a paired region offers to share; return this region's offer."""
     return dict(share_agreements.receive_offer(caller.region, offer))
 
 
 @serve(SPACE)
 def space(_: Caller, __: None) -> int | None:
-    """Answer the free space for bodies in bytes; None if they are at an S3 endpoint."""
+    """Return the free space for bodies in bytes; None if they are at an S3 endpoint."""
     if settings.RS3GW_BODY_STORE == "s3":
         return None
     return shutil.disk_usage(settings.RS3GW_DATA_DIR).free
@@ -104,7 +104,7 @@ def space(_: Caller, __: None) -> int | None:
 
 @serve(CANARY)
 def canary(_: Caller, data: bytes) -> str:
-    """Write bytes to disk and into the database, and answer the hash of what is read back.
+    """Write bytes to disk and into the database, and return the hash of the bytes read back.
 
     No entry refers to them, so garbage collection removes them.
     """
@@ -123,7 +123,7 @@ def canary(_: Caller, data: bytes) -> str:
 
 @serve(RULES)
 def rules(caller: Caller, _: None) -> RuleList:
-    """Answer this region's rules about buckets that it has in common with the one that asks."""
+    """Return this region's rules for buckets that it has in common with the caller."""
     return {
         "rules": [
             edge.to_json() for edge in edges_visible_to(caller.region, topology.local_edges())
@@ -133,7 +133,7 @@ def rules(caller: Caller, _: None) -> RuleList:
 
 @serve(LINKS)
 def links(caller: Caller, _: None) -> LinkList:
-    """Answer the state of this region's links for buckets that the asking region also has."""
+    """Return the state of this region's links for buckets that the calling region also has."""
     return topology.links_response(caller.region)
 
 

@@ -71,9 +71,9 @@ def _s3_fields(value: Value) -> dict[str, object]:
 
 
 def drop_region(name: str) -> None:
-    """Remove a region's row, its pairing key, its grants, and the shared rules that lead there.
+    """Remove a region's row, its pairing key, its grants, and the shared rules that target it.
 
-    If one of this region's own rules leads there, the row is only disabled, so that the rule works
+    If one of this region's own rules targets it, the row is only disabled, so that the rule works
     again when the region is added again.
     """
     grant_rows.end_grants_and_claims(region=name)
@@ -129,7 +129,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         },
     )
     for shard in range(clock_shards.shard_count()):
-        # What is written here from now on comes after the edit, whatever the clocks say.
+        # Later local writes are ordered after the edit, regardless of clock skew.
         rows.observe_clock(shard, hlc.pack(places_since_ms))
     paused_rules.apply_pause_state(rule)
     if may_select_more(former, rule.to_rule()):

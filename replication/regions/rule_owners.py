@@ -69,7 +69,7 @@ def binding_to_save(
 
 
 def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
-    """Compute the owners of these rules again."""
+    """Recompute the owners of these rules."""
     for name, home, stored_owner in rules.values_list("name", "home", "owner"):
         value = registers.read(*register_of(Share.RULES, name, home))
         if value is not None and (owner := owner_from_register(name, home, value)) != stored_owner:
@@ -77,14 +77,14 @@ def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
 
 
 def on_bucket_saved(instance: Bucket, **_: object) -> None:
-    """Follow the creation or deletion of a bucket."""
+    """Recompute the owners of a bucket's rules after its creation or deletion."""
     recompute_owners(
         BucketReplicationConfig.objects.filter(bucket=bucket_state.base_name(instance))
     )
 
 
 def on_account_saved(account: str) -> None:
-    """Keep the rules of an earlier account of this name from the new one."""
+    """Keep the rules of an earlier account of this name from passing to the new one."""
     recompute_owners(BucketReplicationConfig.objects.filter(owner=account))
 
 

@@ -2,7 +2,7 @@
 
 Data keys of objects, secrets of access keys and S3 credentials are sealed with their region's key.
 They travel sealed with the pairing key. Shared registers also get their home region's name on the
-way; see `core.shared_settings`.
+way; see `core.shares`.
 """
 
 from collections.abc import Callable, Mapping, Sequence

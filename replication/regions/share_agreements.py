@@ -170,7 +170,7 @@ def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
 def _adopt_shared_settings(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Turn the settings that another region stops sharing into this region's own."""
     scope = f"{SHARED_SCOPE}:{home}"
-    # Rules first: they would not act without the regions to which they lead.
+    # Rules first: they would have no effect without their destination regions.
     if Share.RULES in ended:
         for rule in list(BucketReplicationConfig.objects.filter(home=home)):
             value = registers.read(scope, f"{core.RULE_SCOPE}/{rule.name}") or {}

@@ -68,7 +68,7 @@ def offer_decisions(home: str) -> Sequence[OfferDecision]:
 
 
 def recompute_rows(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> None:
-    """Update the rows of regions and rules, given the names whose registers have changed."""
+    """Recompute the rows of regions and rules, given the names whose registers have changed."""
     _recompute_region_rows(regions)
     _recompute_rule_rows(rules)
 

@@ -27,7 +27,7 @@ from rs3gw.storage.models import ConflictRecord, ConflictState
 
 TONES = {ConflictState.OPEN: "warn", ConflictState.AUTO: "off", ConflictState.RESOLVED: "ok"}
 BOTH = "both"
-# What readers see, by the strategy that decided.
+# The visible version, by the strategy that decided.
 STRATEGIES = {
     "last_write_wins": "the latest write",
     "first_write_wins": "the earliest write",
@@ -81,7 +81,7 @@ def heading(writes: Sequence[Mapping[str, Any]]) -> str:
 
 
 def undoing_write(record: ConflictRecord) -> str:
-    """Return the name of the write that brought back what a decision had replaced; else ""."""
+    """Return the name of the write that restored the value a decision replaced; else ""."""
     if record.state != ConflictState.RESOLVED or resolving.can_undo(record):
         return ""
     former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
@@ -94,7 +94,7 @@ def undoing_write(record: ConflictRecord) -> str:
 
 
 def served_versions(record: ConflictRecord) -> list[dict[str, str]]:
-    """Return what each node and region serves now, by the names of the writes."""
+    """Return the version that each node and region serves now, labelled by write."""
     try:
         summary = summarise(trace(TraceQuery(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:

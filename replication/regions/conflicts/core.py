@@ -26,7 +26,7 @@ class Line:
 
 
 def diff_lines(old: Sequence[str], new: Sequence[str]) -> list[Line]:
-    """Return all lines of both texts, each marked with where it is."""
+    """Return all lines of both texts, each marked as same, old or new."""
     head = _common_prefix_length(old, new)
     tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
     middle = _diff_middle(old[head : len(old) - tail], new[head : len(new) - tail])
@@ -110,7 +110,7 @@ def rule_that_picks(chosen: int, values: Sequence[Candidate]) -> str:
 
 
 def parent_prefixes(key: str, count_max: int = 3) -> list[str]:
-    """Return the prefixes that a key has in common with others near it, the longest first.
+    """Return the parent prefixes of a key, the longest first.
 
     The last one is "", which stands for the whole bucket.
     """

@@ -98,7 +98,7 @@ class Rollout:
 
 
 def get_rollout(bucket: Bucket) -> Rollout:
-    """Ask the members of the region by which strategy they decide the conflicts of a bucket."""
+    """Query the region's members for the conflict strategy that they apply to a bucket."""
     members = cluster_selectors.registered_peers()
     query = StrategyQuery(bucket=str(bucket.incarnation))
     strategies = call_many(link_breakers.usable_members(members), STRATEGY, query).answers
@@ -168,7 +168,7 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
 def keep_value(
     *, record: ConflictRecord, value: ConflictValue, others_to: str = "", author: str
 ) -> Entry:
-    """Write one of the values of a conflict to its key, which settles an open conflict.
+    """Write one of the values of a conflict to its key, which resolves an open conflict.
 
     Args:
         others_to: A free key that gets the other value; further values get numbered keys.
@@ -232,7 +232,7 @@ def _require_bodies(entry: Entry) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BulkResolution:
-    """The result of settling many conflicts; `failed` has the key and reason of each failure."""
+    """The result of a bulk resolution; `failed` has the key and reason of each failure."""
 
     done: int
     failed: tuple[tuple[str, str], ...]
@@ -242,7 +242,7 @@ class BulkResolution:
 def unresolved_conflicts(
     bucket: Bucket, prefix: str, *, includes_decided: bool
 ) -> QuerySet[ConflictRecord]:
-    """Return a bucket's unsettled conflicts below a prefix, the oldest first.
+    """Return a bucket's unresolved conflicts below a prefix, the oldest first.
 
     `includes_decided` adds conflicts that a strategy has decided and no write has ended.
     """
@@ -264,7 +264,7 @@ def resolve_conflicts(  # noqa: PLR0913  (the fields of the request)
     keeps_others: bool = False,
     author: str,
 ) -> BulkResolution:
-    """Settle up to `limit` conflicts below a prefix by a rule such as `largest`, oldest first.
+    """Resolve up to `limit` conflicts below a prefix by a rule such as `largest`, oldest first.
 
     With `keeps_others`, the losing values are kept under other keys.
 
@@ -373,7 +373,7 @@ def unused_key(bucket: Bucket, key: str, label: str) -> str:
 
 
 def undo_decision(*, record: ConflictRecord, author: str) -> Entry:
-    """Bring back what readers saw before a person decided a conflict.
+    """Restore the version that was visible before an operator decided a conflict.
 
     What the decision kept under another key stays there.
 
@@ -387,7 +387,7 @@ def undo_decision(*, record: ConflictRecord, author: str) -> Entry:
 
 
 def can_undo(record: ConflictRecord) -> bool:
-    """Return whether the key still holds what a person decided about a conflict."""
+    """Return whether the key still holds the version that an operator chose."""
     if record.state != ConflictState.RESOLVED or not record.winner_actor:
         return False
     latest = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)

@@ -224,7 +224,7 @@ def _check_invitation(token: PairingToken) -> list[Check]:
 def _check_reachable(address: str) -> Check:
     result = partial(Check, name="endpoint", title=f"Endpoint {address}")
     try:
-        # A refusal is an answer too.
+        # A refusal also proves that the endpoint is reachable.
         with contextlib.suppress(cluster_transport.PeerRefused):
             client = cluster_transport.PeerClient(address, scope=INVITE_SCOPE, secret=INVITE_SCOPE)
             call(client, CHECK_INVITATION, None)

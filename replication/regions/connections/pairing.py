@@ -38,7 +38,7 @@ from rs3gw.common.errors import Rs3gwError
 PURPOSE = "pairing-invite"
 EXPIRES_SECONDS = 24 * 3600.0
 EXPIRES_SECONDS_MAX = 30 * 86_400.0
-# Longer than registers need to reach every node of a region that works.
+# Longer than registers need to reach every node of a healthy region.
 SWITCH_AFTER_MS = 60_000
 
 
@@ -172,7 +172,7 @@ def local_endpoints() -> list[str]:
 
 
 def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
-    """Agree on a new key with a paired region; nothing pauses meanwhile.
+    """Agree on a new key with a paired region, without pausing replication.
 
     Both regions accept it at once and sign with it after a minute; the one before the last ends.
 

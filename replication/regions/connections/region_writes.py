@@ -148,7 +148,7 @@ class S3Options:
 
     @classmethod
     def from_form_values(cls, values: Mapping[str, Any]) -> "S3Options":
-        """Return the options among the values of a form."""
+        """Build the options from the values of a form."""
         return cls(**{name: values[name] for name in cls.__slots__ if name in values})
 
 

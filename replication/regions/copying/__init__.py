@@ -1,7 +1,7 @@
 """Copies buckets to other regions, compares them with their copies, and removes copies.
 
-`worker` runs the jobs. `walk` compares a bucket key by key, `single_object` copies one object, and
-`removal` deletes copies of objects that were deleted here or no longer match a rule.
-`local_versions` reads the local index, and `remote_index` queries the index of the other region,
-where `copy_answers` answers.
+`job_scheduler` runs the jobs. `compare_and_copy` compares a bucket key by key, `single_object`
+copies one object, and `copy_removal` deletes copies of objects that were deleted here or no longer
+match a rule. `local_versions` reads the local index, and `remote_index` queries the index of the
+other region, where `copy_answers` responds.
 """

@@ -182,7 +182,7 @@ def _is_for_failover(job: CopyJob) -> bool:
 
 
 def _restores_deleted_copies(job: CopyJob) -> bool:
-    """Return whether a job brings a deleted copy back; comparisons leave it deleted."""
+    """Return whether a job restores a deleted copy; comparisons leave it deleted."""
     return job.kind == CopyKind.BACKFILL or _is_for_failover(job)
 
 

@@ -1,6 +1,6 @@
-"""Tells another region how a bucket here differs from its source; `remote_index` asks.
+"""Reports to another region how a bucket here differs from its source; see `remote_index`.
 
-A version counts only in the bucket and under the key that the question names. The asking region
+A version counts only in the bucket and under the key that the request names. The requesting region
 learns only about its own writes: which of the items it sent are missing, and which of its other
 writes are in the same key range.
 """
@@ -44,7 +44,7 @@ _NO_PAGE = Page((), "", {})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Requester:
-    """A region that asks about a bucket here.
+    """A region that requests a comparison with a bucket here.
 
     Attributes:
         writers: The writer ids of that region.
@@ -61,7 +61,7 @@ class _Requester:
 
 
 def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, object]:
-    """Answer another region's comparison; the request's signature proves which region asks.
+    """Handle another region's comparison request; its signature identifies the region.
 
     Raises:
         KeyError, TypeError, ValueError: The question is malformed.
@@ -128,7 +128,7 @@ def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:
 def _read_visible_page(
     bucket: Bucket, span: KeyRange, asker: _Requester, items: Sequence[Item]
 ) -> Page:
-    """Return the first versions of a span. The page ends at a key that the asker may know.
+    """Return the first versions of a range. The page ends at a key that the requester may see.
 
     Raises:
         ValueError: No such key was found in time.
@@ -149,7 +149,7 @@ def _read_visible_page(
 
 
 def _clock_of_deleted_copy(name: str, incarnation: str) -> VectorClock:
-    """Return what was deleted with a copy; comparisons miss it once the bucket is made again."""
+    """Return the clock of a deleted copy; comparisons miss it once the bucket is recreated."""
     present = selectors.find_bucket(name)
     place = bucket_state.find_known_bucket(incarnation) if incarnation else None
     if place is None or present not in (None, place.bucket):

@@ -1,7 +1,7 @@
-"""Tells from the jobs whether the objects that are older than a rule have reached its destination.
+"""Derives from the jobs whether objects older than a rule have reached its destination.
 
 Saving a rule with another destination restarts its copy job. Only that job, and comparisons that
-began after it, have looked at the present destination.
+began after it, have checked the current destination.
 """
 
 from collections import Counter, defaultdict
@@ -29,7 +29,7 @@ class Coverage(Enum):
 
 def coverage_by_rule(rules: Iterable[Rule]) -> dict[str, Coverage]:
     """Return the coverage of each rule, by name."""
-    # Most rules have only a copy job that left nothing.
+    # Most rules have only a copy job that left no differences.
     is_over = Q(kind=CopyKind.BACKFILL, state=JobState.DONE, left=0)
     jobs: dict[tuple[str, str], list[CopyJob]] = defaultdict(list)
     for job in CopyJob.objects.filter(kind__in=_KINDS).exclude(is_over).defer("sample"):

@@ -122,7 +122,7 @@ def _send_throttled(
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
     lane = lanes.filter(destination=turn.job.region).order_by("pk").first()
     if lane is None:
-        # No rule has ever led to the region, so it has no bandwidth limit.
+        # No rule has ever targeted the region, so it has no bandwidth limit.
         return sender.send(batch)
     flow = _JobFlow(lane, _limiting_rule(batch), turn.is_over)
     flow.wait_for_budget()

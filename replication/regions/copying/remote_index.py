@@ -1,4 +1,4 @@
-"""Asks another region how the copy of a bucket differs; `copy_answers` is the other side.
+"""Queries another region for the differences of a bucket's copy; `copy_answers` responds.
 
 An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys.
 """

@@ -1,8 +1,8 @@
-"""Watches the buckets that paired regions refuse, and sends them again once that ends.
+"""Rechecks the buckets that paired regions refuse, and resends them when the refusal ends.
 
-A region is asked only while it refuses something. A refused change stays in the log no longer than
+A region is polled only while it refuses something. A refused change stays in the log no longer than
 a delivered one, because the tombstones of all buckets wait for the log. When the refusal ends, a
-copy job makes up for the changes that have left.
+copy job sends the changes that have left the log.
 """
 
 import logging
@@ -37,7 +37,7 @@ _resends = process_state.resettable(ResendBackoff())
 
 
 def recheck_refused_buckets() -> bool:
-    """Ask about the refused buckets that are due; return whether anything is refused."""
+    """Recheck the refused buckets that are due; return whether anything is refused."""
     has_parked = _parked_deliveries(*PER_BUCKET_CAUSES).exists()
     refused = set(RefusedBucket.objects.values_list("region", "bucket"))
     if not (has_parked or refused) or not member_progress.is_active_member():
@@ -147,7 +147,7 @@ def _resend_bucket(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
 
 
 def _skip_changes_without_rule() -> None:
-    """Skip what a lock has refused if no rule would send it any more."""
+    """Skip the changes refused by a lock if no rule would send them any more."""
     locked = _parked_deliveries(Cause.LOCKED)
     for region, bucket in list(locked.values_list("lane__destination", "event__bucket").distinct()):
         if not any(rule.region == region for rule in selectors.rules_of(bucket)):
@@ -158,7 +158,7 @@ def _skip_changes_without_rule() -> None:
 def _skip_expired_changes() -> None:
     kept_from = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
     old = _parked_deliveries(*PER_BUCKET_CAUSES).filter(event__created_at__lt=kept_from)
-    # A region that was not asked about a bucket yet must be, or no job would follow.
+    # A bucket must be rechecked at least once, or no job would follow.
     for region, bucket, cause in list(
         old.values_list("lane__destination", "event__bucket", "cause").distinct()
     ):

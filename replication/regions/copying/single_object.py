@@ -37,7 +37,7 @@ PRUNED_JOBS_MAX = 10
 def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
     """Start a job that copies the current version of a key to a region; later changes stay here.
 
-    If a rule leads from the bucket to the region, the object arrives as that rule would send it,
+    If a rule copies the bucket to the region, the object arrives as that rule would send it,
     even if the rule's filter leaves the object out.
 
     Raises:

@@ -41,7 +41,7 @@ class KeyRange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparisonResponse:
-    """The destination's answer about a key range.
+    """The destination's response about a key range.
 
     Attributes:
         until: Last key that the answer covers; "" for the end of the range.
@@ -64,7 +64,7 @@ def item_to_json(item: Item) -> list[str | int]:
 
 
 def item_from_json(values: object) -> Item:
-    """Read what `item_to_json` wrote; raises `ValueError` or `TypeError`."""
+    """Parse the output of `item_to_json`; raises `ValueError` or `TypeError`."""
     if not isinstance(values, list) or len(values) != 6:
         raise ValueError("an item has six values")
     key, version_id, actor, seq, kind, detail = values
@@ -72,7 +72,7 @@ def item_from_json(values: object) -> Item:
 
 
 def checksum_of(items: Iterable[Item]) -> Leaf:
-    """Return the sum and the number of items; it does not depend on their order."""
+    """Return the checksum and the number of items; it does not depend on their order."""
     total = count = 0
     for item in items:
         total ^= item.hash()

@@ -35,7 +35,7 @@ class PairingToken:
 
     @classmethod
     def from_text(cls, text: str) -> "PairingToken":
-        """Parse what `to_text` wrote, ignoring spaces around it; raises `BadToken`."""
+        """Parse the output of `to_text`, ignoring surrounding spaces; raises `BadToken`."""
         packed = text.strip().removeprefix(PREFIX)
         try:
             if not text.strip().startswith(PREFIX) or len(packed) > TOKEN_CHARS_MAX:
@@ -68,5 +68,5 @@ class PairingKeys:
         return tuple(dict.fromkeys(key for key in (signing, self.next, self.current) if key))
 
     def rotated(self, key: str, now_ms: int, after_ms: int) -> "PairingKeys":
-        """Return the keys after another one was agreed on; the one before the last is gone."""
+        """Return the keys after a rotation; the key before the last is dropped."""
         return PairingKeys(self.signing(now_ms), key, now_ms + after_ms)

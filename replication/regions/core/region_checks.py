@@ -43,7 +43,7 @@ def worst_verdict(verdicts: Iterable[str]) -> Verdict:
 
 
 def clock_check(ahead_seconds: float | None, where: str) -> Check:
-    """Judge how far another clock is ahead (negative: behind; None: unknown)."""
+    """Check another clock's skew (positive: ahead; negative: behind; None: unknown)."""
     result = partial(Check, name="clock", title=f"Clock of {where}")
     if ahead_seconds is None:
         return result(

@@ -69,13 +69,13 @@ _REGION_CHECKS: Mapping[str, Callable[[Any], bool]] = {
 
 
 def _region_problem(value: Mapping[str, Any]) -> str:
-    """Return what is wrong with a remote region that is an S3 endpoint, for people; "" if fine."""
+    """Return the validation error of a shared S3 region; "" if it is valid."""
     wrong = [name for name, is_good in _REGION_CHECKS.items() if not is_good(value.get(name))]
     return f"{', '.join(wrong)} of the region cannot be read" if wrong else ""
 
 
 def _rule_problem(value: Mapping[str, Any]) -> str:
-    """Return what is wrong with the register of a rule, for people; "" for nothing."""
+    """Return the validation error of a rule's register; "" if it is valid."""
     try:
         Rule.from_json("", value)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -157,7 +157,7 @@ def with_start_times(former: Shares, shares: Iterable[Share], now_ms: int) -> Sh
 
 
 def agreed_shares(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
-    """Return what both regions agree to share, and since when. Both compute the same result."""
+    """Return the kinds that both regions share, and since when. Both compute the same result."""
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
 

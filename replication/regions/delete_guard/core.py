@@ -22,7 +22,7 @@ class GuardLimits:
     window_seconds: float
 
     def allowed(self, objects: int) -> int:
-        """Return how many deletes a bucket with so many objects may see in a window."""
+        """Return how many deletes per window are allowed in a bucket with this many objects."""
         return max(self.count, int(objects * self.percent / 100))
 
 

@@ -1,4 +1,4 @@
-"""Carries out an operator's decision about held deletes, on the node that holds them.
+"""Applies an operator's decision about held deletes, on the node that holds them.
 
 A release applies the deletes, and lets further ones pass for one window. A rejection writes the
 objects again as changes that follow the deletes, so rules copy them back. Outgoing deletes wait as
@@ -72,7 +72,7 @@ def _record_decision(hold: DeleteHold, decision: HoldState, author: str) -> None
 
 
 def apply_decisions() -> None:
-    """Carry out what was decided about the deletes that this node holds, and tell the others."""
+    """Apply the decisions about this node's held deletes, and publish the result."""
     holds = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
     for hold in holds:
         if hold.state == HoldState.HELD and hold.decision in ENDED:
@@ -101,7 +101,7 @@ def _apply_decision(hold: DeleteHold) -> None:
     if hold.is_outgoing:
         _retry_or_skip_parked(hold)
         return
-    # What is held from now on belongs to another decision.
+    # Deletes held from now on belong to another decision.
     last = hold.deletes.aggregate(last=Max("pk"))["last"] or 0
     while page := list(hold.deletes.filter(pk__lte=last).order_by("pk")[:PAGE_ROWS]):
         events = [ReplicationEvent.from_wire(row.event) for row in page]

@@ -15,7 +15,7 @@ def apply_hold(name: str, value: registers.Value) -> None:
     """Record the deletes that another node holds back."""
     message: Mapping[str, Any] = value or {}
     if not message or message["node"] == identity.load().node_id:
-        # The holder's own row is the source, and may know more by now.
+        # The holder's own row is authoritative, and may be newer.
         return
     since = clock.from_ms(message["since_ms"])
     stored = DeleteHold.objects.filter(name=name).first()
@@ -28,7 +28,7 @@ def apply_hold(name: str, value: registers.Value) -> None:
 
 
 def apply_decision(name: str, value: registers.Value) -> None:
-    """Note what an operator decided about the deletes that are held now."""
+    """Record an operator's decision about the deletes that are held now."""
     message: Mapping[str, Any] = value or {}
     since = clock.from_ms(message.get("since_ms", 0))
     DeleteHold.objects.filter(name=name, held_since=since, state=HoldState.HELD).update(

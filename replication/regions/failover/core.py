@@ -1,8 +1,8 @@
 """Decides which of two regions is the main site of a bucket, and the next step of a fail-over.
 
-Both regions keep the decision with the highest `rank`, so they agree once they have heard each
-other, in any order. The old site moves a planned fail-over up to `DRAINED`; from there on only the
-new site may finish or cancel it. A forced one begins at `SWITCHED`.
+Both regions keep the decision with the highest `rank`, so they agree once they have synchronised,
+in any order. The old site moves a planned fail-over up to `DRAINED`; from there on only the new
+site may finish or cancel it. A forced one begins at `SWITCHED`.
 """
 
 from collections.abc import Sequence
@@ -31,7 +31,7 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """That a region is, or is to become, the main site of a bucket.
+    """The decision that a region is, or will become, the main site of a bucket.
 
     Attributes:
         main: That region; "" if both take writes again.
@@ -80,7 +80,7 @@ class Decision:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BucketReport:
-    """What a region tells the other one about a bucket that they have in common.
+    """A region's report to the other one about a bucket that they have in common.
 
     Attributes:
         is_sending: Whether an enabled rule copies it to the other region.
@@ -125,7 +125,7 @@ class BucketReport:
 
     @property
     def has_no_bucket(self) -> bool:
-        """Whether the bucket is gone; an earlier release tells that by naming no owner."""
+        """Whether the bucket is gone; an earlier release signals that by omitting the owner."""
         return self.is_deleted or bool(self.unfit and not self.owner)
 
     @property

@@ -23,7 +23,7 @@ from rs3gw.storage.models import Bucket
 
 
 def handle_drill_step(region: str, name: str, action: str) -> dict[str, Any]:
-    """Do one step of another region's drill, in the bucket that it has copied here."""
+    """Run one step of another region's drill, in the bucket that it has copied here."""
     bucket = selectors.find_bucket(name)
     is_theirs = bucket is not None and (bucket.owner, bucket.region) == (DRILL_OWNER, region)
     if bucket is None or not is_theirs or not name.startswith(DRILL_PREFIX):

@@ -27,7 +27,7 @@ INTERVAL_SECONDS_MAX = 366 * 86_400
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drill:
-    """The report of a drill. What was not measured is null."""
+    """The report of a drill. Unmeasured values are null."""
 
     name: str
     other_region: str
@@ -101,7 +101,7 @@ def save(drill: Drill) -> None:
 
 
 def start(region: str, *, author: str) -> Drill:
-    """Order a drill; this node's worker runs it."""
+    """Schedule a drill; this node's worker runs it."""
     drill = Drill(
         name=DRILL_PREFIX + secrets.token_hex(6),
         other_region=region,

@@ -1,4 +1,4 @@
-"""Counts, on all nodes of this region, what another region still lacks of each common bucket."""
+"""Counts, on all nodes of this region, each common bucket's backlog for another region."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -182,7 +182,7 @@ def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
 
 
 def _as_deleted(report: BucketReport) -> BucketReport:
-    """Return the report of a bucket that is gone; it must not hold up an earlier release either."""
+    """Return the report of a deleted bucket; it must not block an earlier release either."""
     unfit = f"The bucket {report.bucket} was deleted in {settings.RS3GW_REGION}."
     return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
 
@@ -265,7 +265,7 @@ def _with_job_status(report: BucketReport, region: str) -> BucketReport:
 
 
 def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
-    """Start to compare a bucket with its copy; for a fail-over, also send what the copy lacks."""
+    """Start comparing a bucket with its copy; for a fail-over, also send missing objects."""
     if report.is_sending and not report.blocker and (for_ms or report.compared not in OPEN_STATES):
         order = JobSpec(
             kind=CopyKind.RESYNC,

@@ -1,4 +1,4 @@
-"""Stores the decisions about main sites, and makes this region's holds and rules follow them.
+"""Stores the decisions about main sites, and applies them to this region's holds and rules.
 
 A decision and its effects are one transaction, so a restart finds both or neither.
 """
@@ -66,7 +66,7 @@ def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
 
 
 def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
-    """Store and carry out those decisions that outrank the known ones."""
+    """Store and apply the decisions that outrank the known ones."""
     with transaction.atomic():
         known = decisions_with(region)
         for one in decisions:
@@ -81,7 +81,7 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
 
 
 def reapply_decisions(region: str) -> None:
-    """Repair holds and rules after two nodes have carried out different decisions at once."""
+    """Repair holds and rules after two nodes have applied different decisions concurrently."""
     for bucket in decisions_with(region):
         with transaction.atomic():
             if current := find(region, bucket):
@@ -89,7 +89,7 @@ def reapply_decisions(region: str) -> None:
 
 
 def delete_decision(region: str, bucket: str) -> None:
-    """Drop a bucket's decision: it takes writes again, and its rules copy them."""
+    """Delete a bucket's decision: it accepts writes again, and its rules copy them."""
     with transaction.atomic():
         delete_register(scope=SCOPE, name=f"{region}/{bucket}", author=AUTHOR)
         _end_standby(region, bucket, keeps_new=False)
@@ -144,7 +144,7 @@ def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None
 
 
 def disable_rules(region: str, bucket: str) -> None:
-    """Switch a bucket's rules off, except those that also copy a third region's writes."""
+    """Disable a bucket's rules, except those that also copy a third region's writes."""
     if pairing_keys.partners(Share.RULES).keys() - {region}:
         return
     for rule in rules_to(region).filter(bucket=bucket, is_enabled=True, forwards=False, home=""):

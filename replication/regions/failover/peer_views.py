@@ -1,4 +1,4 @@
-"""Answers other regions, and members, about fail-overs and drills."""
+"""Handles fail-over and drill requests from other regions and from members."""
 
 from dataclasses import asdict
 from typing import Any

@@ -56,7 +56,7 @@ def call_region(
     request: Request,
     seconds: float | None = None,
 ) -> dict[str, Any]:
-    """Send a request to a paired region and return its answer; raises `PeerError`."""
+    """Send a request to a paired region and return its response; raises `PeerError`."""
     row = ReplicationRegion.objects.filter(name=region).first()
     if row is None:
         raise PeerError(f"The region {region} was removed.")
@@ -84,13 +84,13 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
     except (KeyError, TypeError, ValueError) as error:
         fields = {"error": f"The answer of {region} is invalid: {error}."}
     if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
-        # After a long cut, the lanes would back off for several more minutes.
+        # After a long partition, the lanes would back off for several more minutes.
         link_breakers.probe_soon(link_breakers.region_key(region))
     SiteReport.objects.update_or_create(region=region, defaults=fields)
 
 
 def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object]:
-    """Answer another region's `exchange_reports`."""
+    """Merge another region's decisions, and respond with local decisions and reports."""
     _merge_decisions(region, message)
     if message.get("compare"):
         for report in lag_reports.region_reports(region).values():

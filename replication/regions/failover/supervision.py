@@ -117,7 +117,7 @@ def _run_round(region: str) -> None:
 
 
 def advance_failovers(region: str) -> None:
-    """Take this region's next step of each fail-over."""
+    """Advance each fail-over by this region's next step."""
     main_sites.reapply_decisions(region)
     known = main_sites.decisions_with(region).values()
     if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
@@ -145,7 +145,7 @@ def advance_failovers(region: str) -> None:
 
 
 def run_drills(region: str) -> None:
-    """Run this node's drills, fail the interrupted ones, and order the next one by schedule."""
+    """Run this node's drills, fail the interrupted ones, and start the next scheduled one."""
     # Read first: a drill saves its result before its thread ends.
     alive = set(_threads)
     history = drills.history(region)

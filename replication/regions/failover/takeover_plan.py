@@ -78,7 +78,7 @@ class FailoverBucket:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailoverPlan:
-    """Where this region stands with another one."""
+    """The fail-over status between this region and another one."""
 
     other_region: str
     is_reachable: bool

@@ -1,4 +1,4 @@
-"""Takes a batch of another region through the gate, and records what was refused."""
+"""Passes another region's batch through the gate, and records the refusals."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -135,7 +135,7 @@ class Gate:
         return decision
 
     def _source_bucket_of(self, event: ReplicationEvent) -> Source | None:
-        """Return what the batch says of an event's bucket; None if that is unknown."""
+        """Return the batch's description of an event's bucket; None if it is unknown."""
         incarnation = str(UUID(event.bucket_incarnation))
         record: Mapping[str, Any] | None = self._records.get(event.bucket_incarnation)
         if event.kind == EventKind.CREATE_BUCKET:

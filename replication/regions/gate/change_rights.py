@@ -1,4 +1,4 @@
-"""Decides what a change of another region may do in the bucket that it was admitted to.
+"""Decides which changes another region may make in the bucket that they were admitted to.
 
 A copy follows its source. A bucket that was here before keeps its access settings and its Object
 Lock configuration, and one of another account keeps all its settings and owns what arrives.
@@ -82,7 +82,7 @@ def _check_key_change(
 
 
 def _missing_setting(event: ReplicationEvent, bucket: Bucket) -> str:
-    """Return what another account's bucket lacks for a change: its owner could not delete it."""
+    """Return the setting that another account's bucket needs, so its owner can delete a change."""
     if event.kind in entries.TOMBSTONE_KINDS:
         return ""
     if event.version_id != NULL_VERSION and not bucket.versioning:

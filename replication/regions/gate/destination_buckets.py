@@ -1,4 +1,4 @@
-"""Finds the bucket into which the changes of another region's bucket go."""
+"""Finds the destination bucket for the changes of another region's bucket."""
 
 from dataclasses import dataclass
 
@@ -143,7 +143,7 @@ def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: boo
     generations = bucket_state.generations(bucket)
     undeleted = [one for one in generations if one.delete_hlc is None] or [bucket]
     is_own = bucket.owner == account
-    # Each batch asks, and most are for a bucket of the same account.
+    # This runs for each batch, and most are for a bucket of the same account.
     needs_opening = not (is_own and has_same_accounts)
     return Holder(
         owner=bucket.owner,

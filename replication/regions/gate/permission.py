@@ -1,4 +1,4 @@
-"""Asks a paired region whether it would accept a bucket's changes, and answers that question."""
+"""Client and handler of the request whether a paired region would accept a bucket's changes."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -28,7 +28,7 @@ REFUSAL_ADVICE = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Permission:
-    """A region's answer about a destination bucket.
+    """A region's response about a destination bucket.
 
     Attributes:
         is_allowed: A bucket policy there may still refuse single keys, or deletes.
@@ -44,7 +44,7 @@ class Permission:
 def request_permission(
     region: str, *, bucket: Bucket, destination_bucket: str
 ) -> Permission | None:
-    """Return whether a bucket may be copied there; None if the region cannot be asked."""
+    """Return whether a bucket may be copied there; None if the region is unreachable."""
     paired = ReplicationRegion.objects.filter(name=region, kind=RegionKind.RS3GW)
     row = paired.exclude(sealed_pairing_key="").first()
     if row is None:
@@ -73,7 +73,7 @@ def request_permission(
 
 @serve(PERMISSION)
 def handle_permission_request(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
-    """Answer what the gate would decide about a bucket of the region that asks."""
+    """Return the gate's decision about a bucket of the requesting region."""
     with parsing_request():
         source = Source.from_record(str(UUID(question["incarnation"])), question)
         decision = destination_buckets.admit_source(caller.region, source)

@@ -32,7 +32,7 @@ _NEEDS_VERSIONING = "Turn on versioning at the source, and write the object agai
 
 
 def protection_reason(bucket: Bucket, entry: Entry) -> str:
-    """Return what protects a version from deletes, for people; "" if nothing does."""
+    """Describe the protection of a version against deletes; "" if it has none."""
     if entry.is_tombstone or is_away(entry.placing):
         return ""
     if lock := locks.describe_lock(entry.headers.lock, _now_iso()):
@@ -61,7 +61,7 @@ def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | 
 
 
 def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
-    """Refuse a write or delete that would take the place of a protected version.
+    """Refuse a write or delete that would replace a protected version.
 
     The same version may arrive again, and then keeps its lock: a rule may confirm its copy, and a
     region that rejects a delete writes the version again under a new dot.
@@ -106,7 +106,7 @@ def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
 
 
 def _can_transfer_lock(old: Entry, new: Entry) -> bool:
-    """Return whether a lock is as safe under a new dot. A hold there cannot name its region."""
+    """Return whether a lock stays as safe under a new dot, where a hold cannot name its region."""
     hold = _attribute(old, LEGAL_HOLD)
     is_held_here = locks.has_legal_hold(old.headers.lock) and _is_local_lock(old, LEGAL_HOLD, hold)
     return not is_held_here and not version_attributes.read(VersionDot(new.actor, new.seq))

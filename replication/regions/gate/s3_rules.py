@@ -1,4 +1,4 @@
-"""What the gate asks of a bucket's S3 settings. The S3 endpoint, a layer above, answers."""
+"""The gate's interface to a bucket's S3 settings. The S3 layer above implements it."""
 
 from collections.abc import Mapping
 from datetime import datetime

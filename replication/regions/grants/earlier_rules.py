@@ -101,7 +101,7 @@ def grant_destinations(**where: str) -> None:
 
 
 def on_rule_saved(name: str, value: registers.Value) -> None:
-    """Follow a rule that a member has saved which is not upgraded yet."""
+    """Create the grant for a rule saved by a member that is not upgraded yet."""
     is_of_member = value and value.get("saved_in", "") in ("", settings.RS3GW_REGION)
     if value and is_of_member and "owner_since_ms" not in value:
         grant_destinations(name=name)

@@ -68,7 +68,7 @@ def _in_use_error(account: str, region: ReplicationRegion, bucket: str) -> Bucke
 
 
 def claim_if_still_free(account: str, rules: Sequence[Rule], *, author: str) -> None:
-    """Claim the buckets that `check_bucket_access` has found free.
+    """Claim the buckets that were found to be free.
 
     Raises:
         BucketNotGranted: Another account has claimed one of them on this node since.
@@ -84,13 +84,13 @@ def claim_if_still_free(account: str, rules: Sequence[Rule], *, author: str) -> 
 
 
 def first_claim(region: str, bucket: str) -> ClaimedBucket | None:
-    """Return the claim that counts; two nodes may have accepted one each at the same moment."""
+    """Return the winning claim; two nodes may each have accepted one concurrently."""
     claims = grant_rows.claims().filter(region__in=endpoint_aliases(region), bucket=bucket)
     return min(claims, key=lambda one: (claimed_hlc(one) or math.inf, one.account), default=None)
 
 
 def claimed_hlc(claimed: ClaimedBucket) -> int:
-    """Return when a claim was made; 0 if the other nodes have not been told yet."""
+    """Return when a claim was made; 0 if it has not been published yet."""
     return 0 if claimed.unsent else registers.hlc_of(grant_rows.CLAIM_SCOPE, str(claimed))
 
 

@@ -1,4 +1,4 @@
-"""Leaves a bucket at an S3 endpoint to one account, if two nodes gave it to two at the same moment.
+"""Resolves concurrent claims of a bucket at an S3 endpoint in favour of one account.
 
 Every node orders the claims alike, so all of them come to the same result.
 """
@@ -20,7 +20,7 @@ RULE_WAIT_MS = 600_000
 
 
 def withdraw_late_claims() -> None:
-    """Turn off the rules of each account whose claim came too late, and end that claim."""
+    """Disable the rules of each account whose claim came too late, and withdraw that claim."""
     claims = grant_rows.claims()
     rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
     for claimed in claims.filter(Exists(rivals), unsent=Unsent.NOTHING):

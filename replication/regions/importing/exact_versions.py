@@ -51,7 +51,7 @@ def delete_marker_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
 
 @dataclass(slots=True)
 class KeyHistory:
-    """Makes one key equal to its source. The job and requests may do so at the same time."""
+    """Synchronises one key with its source. The job and requests may do so concurrently."""
 
     source: "Source"
     bucket: Bucket
@@ -122,7 +122,7 @@ class KeyHistory:
         self._write(partial(self._insert, listed, entry), inline)
 
     def _write(self, make: object_writes.EntriesFactory, inline: bytes | None = None) -> None:
-        # Fetch what a client has just written on another node, so that it stays on top.
+        # Fetch a client's recent write from another node, so that it stays the current version.
         read_repair.prepare_read(self.bucket, self.key, is_behind=True)
         # It is stored here, and on its way to the other nodes.
         with suppress(WriteIndeterminate):
@@ -168,7 +168,7 @@ class KeyHistory:
         return [_with_preserved_date(replace(bare, is_tombstone=True))]
 
     def _update_attributes(self, entry: Entry) -> None:
-        """Take over tags and locks that changed at the source, unless they changed here too."""
+        """Copy tags and locks that changed at the source, unless they changed here too."""
         source_object = self.source.head(self.key, entry.version_id) if is_imported(entry) else None
         if source_object is None:
             return

@@ -160,7 +160,7 @@ def _md5_of(chunks: Iterable[bytes]) -> str:
 
 
 def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
-    """Return a condition that refuses to replace what was written or deleted here."""
+    """Return a condition that refuses to replace a local write or delete."""
 
     def check(_: Entry | None) -> None:
         local = local_state(selectors.newest_entries(bucket, [key]).get(key))

@@ -1,4 +1,4 @@
-"""Imports a bucket with a job that walks the source's listing and fetches what is missing."""
+"""Imports a bucket with a job that walks the source's listing and fetches missing objects."""
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -127,7 +127,7 @@ def finish(job: CopyJob, *, author: str) -> None:
 
 
 def operator_advice(job: CopyJob) -> str:
-    """Return what an operator can do about an import now, "" to wait."""
+    """Return the operator's next step for an import; "" if it is to wait."""
     if job.is_open and (loss := job_owners.lost_bucket_message(job)):
         return f"{loss} Cancel the import."
     is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
@@ -150,7 +150,7 @@ class _KeyPlan:
 
 
 def is_due(job: CopyJob) -> bool:
-    """Return whether there is anything to do: not while an import waits to be finished."""
+    """Return whether an import has work to do; it has none while it waits to be finished."""
     return job.phase != Phase.READY or Options.from_json(job.options).is_finishing
 
 
@@ -228,7 +228,7 @@ class _ImportRun:
             job.total_objects = job.total_bytes = 0
 
     def _next_phase(self) -> bool:
-        """Go on to the next phase; return whether there is anything to do in it now."""
+        """Advance to the next phase; return whether it has work to do now."""
         if self._job.phase == Phase.COUNT:
             self._begin(Phase.COPY)
             self._job.worked_seconds = 0.0
@@ -278,7 +278,7 @@ class _ImportRun:
         return not self._turn.is_halted()
 
     def _plan(self, keys: Sequence[Sequence[ListedVersion]]) -> list[_KeyPlan]:
-        """Decide what to do with each key."""
+        """Plan the action for each key."""
         names = [versions[-1].key for versions in keys if not key_problem(versions[-1].key)]
         local = {
             key: local_state(entry)
@@ -327,7 +327,7 @@ class _ImportRun:
         return True
 
     def _note_difference(self, cause: str, key: str) -> None:
-        # Count only what an operator must look at, not keys that were changed here on purpose.
+        # Count only keys that need an operator, not those that were changed here on purpose.
         self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
         self._job.note_difference(cause, self._bucket.name, key)
 

@@ -1,7 +1,7 @@
 """Fetches a key that an import has not copied yet, when a client asks for it.
 
 Small objects are stored and then read like any other. A large one is streamed from its source, and
-the import stores it later. HEAD requests get the source's answer.
+the import stores it later. HEAD requests get the source's response.
 
 An exact import also checks its copies with the source, where clients may still write.
 """
@@ -47,14 +47,14 @@ from rs3gw.storage.models import Bucket
 if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
 
-# A process learns of a new import within this time, so that not every 404 asks the database.
+# A process sees a new import within this time, so that not every 404 queries the database.
 CACHE_SECONDS = 1.0
 FETCHES_MAX = 8
 WAIT_SECONDS_MAX = 5.0
 
 
 class SourceUnavailable(Rs3gwError):
-    """Only the source knows whether there is such an object, and it does not answer."""
+    """The source is unreachable, so it is unknown whether the object exists."""
 
     code = "ServiceUnavailable"
     retryable = True
@@ -175,7 +175,7 @@ def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:
 
 
 def is_at_source(entry: Entry) -> bool:
-    """Return whether an object is known from its source only."""
+    """Return whether an object exists only at its source."""
     return entry.row_id is None and bool(entry.headers.imported)
 
 

@@ -1,4 +1,4 @@
-"""Reads a bucket at another S3 server, and validates the server's answers."""
+"""Reads a bucket at another S3 server, and validates the server's responses."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -36,7 +36,7 @@ from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, Objec
 # Most keys have few versions.
 FIRST_VERSIONS = 20
 READ_BYTES = 256 * 1024
-# A transfer that is slower than this after the first minute is given up.
+# A transfer that is slower than this after the first minute is aborted.
 SLOWEST_BYTES_PER_SECOND = 8 * 1024
 GRACE_SECONDS = 60.0
 _HEADERS = {
@@ -80,7 +80,7 @@ class Source:
         return [self._parse_object(key, answer.get("VersionId", NULL_VERSION), answer).listed]
 
     def is_on_drives(self, key: str) -> bool:
-        """Return whether MinIO stores a key, listed or not; False if it does not say."""
+        """Return whether MinIO stores a key, listed or not; False if that is unknown."""
         try:
             return bool(self._inspect(minio_formats.metadata_glob(key), key).get(key))
         except minio_admin_api.AdminApiUnavailable:

@@ -123,7 +123,7 @@ def dismiss_refusal(request: HttpRequest) -> HttpResponse:
 
 @page("refusals/", "refusals")
 def show_refusals(request: HttpRequest) -> HttpResponse:
-    """Go to the refusals on the page of the region that the address names."""
+    """Redirect to the refusals on the page of the region that the URL names."""
     form = RefusalForm(request.GET)
     name = form.cleaned_data["region"] if form.is_valid() else ""
     region = ReplicationRegion.objects.filter(name=name).first()

@@ -1,4 +1,4 @@
-"""Openings and refusals as people see them: whether each applies, and what to do."""
+"""Openings and refusals for display: whether each applies, and advice."""
 
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The outage simulator: what would stop or be missing without some nodes or regions."""
+"""The outage simulator's page: the effects of losing some nodes or regions."""
 
 from collections.abc import Sequence
 

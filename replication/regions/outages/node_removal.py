@@ -21,7 +21,7 @@ from replication.repair.healing import body_health
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepPrediction:
-    """What a step would do.
+    """The predicted result of a step.
 
     Attributes:
         effects: The most harmful first.
@@ -37,7 +37,7 @@ class StepPrediction:
 
 
 def available_steps(node: NodeInfo) -> tuple[Step, ...]:
-    """Return what can be done to a node from here; a node that answers must do it itself."""
+    """Return the steps available for a node from here; a reachable node must run them itself."""
     if not conf.is_enabled():
         return ()
     if not node.is_self:
@@ -58,7 +58,7 @@ def check_step(node_id: str, step: Step) -> None:
 
 
 def predict_step(node_id: str, step: Step) -> StepPrediction:
-    """Return what a step would do to a node and its region; raises the errors of `check_step`."""
+    """Predict a step's effects on a node and its region; raises the errors of `check_step`."""
     check_step(node_id, step)
     is_departure = step in (Step.LEAVE, Step.REMOVE)
     facts = _facts_without(node_id, step) if is_departure else Facts(node_id=node_id)
@@ -91,7 +91,7 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
 
 
 def _facts_without(node_id: str, step: Step) -> Facts:
-    """Return what is known of the region without a node."""
+    """Return the state of the region without a node."""
     now = simulator.region_facts()
     after = core.without_member(now.plan, node_id)
     counted = now.electorate.current - {node_id}

@@ -1,4 +1,4 @@
-"""The outage simulator: what this region could still do without some nodes or regions."""
+"""The outage simulator: predicts this region's service without some nodes or regions."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -118,7 +118,7 @@ def _bucket_facts(bucket: Bucket) -> BucketFacts:
 
 
 def _backlogs() -> dict[str, Backlog]:
-    """Return what waits for each remote region, from the lanes of this node."""
+    """Return the backlog of each remote region, from the lanes of this node."""
     since = clock.utcnow() - RATE_WINDOW
     written = ReplicationEventRecord.objects.filter(created_at__gte=since).aggregate(
         total=Sum("body_size_bytes")

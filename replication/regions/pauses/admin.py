@@ -35,7 +35,7 @@ class PauseForm(forms.Form):
 @page("pause/", "pause")
 @may_pause
 def pause(request: HttpRequest) -> HttpResponse:
-    """Pause the regions that run, or change the pause of those that the address names."""
+    """Pause the active regions, or change the pause of those that the URL names."""
     named = request.GET.get("regions", "").split()
     start: dict[str, object] = {
         "regions": named or ReplicationRegion.objects.filter(is_enabled=True)

@@ -1,4 +1,4 @@
-"""Pause and resume all that the nodes of this region send to other regions.
+"""Pauses and resumes replication from this region's nodes to other regions.
 
 A pause is part of the region's register. Each node ends it by its own clock and writes no register
 then, so a node that was down cannot overwrite a later pause.

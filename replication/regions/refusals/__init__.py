@@ -1,1 +1,1 @@
-"""Changes that one region refuses from another, as both of them show and end that."""
+"""Changes that one region refuses from another: recording, showing and clearing refusals."""

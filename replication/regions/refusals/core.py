@@ -1,7 +1,7 @@
-"""What a refusal says, where and when it is stored, and when its changes are sent again.
+"""The texts of refusals, their register slots, and the backoff for resending changes.
 
 A paired region can name any number of buckets, and a register is never removed. So each region
-has `SLOTS` registers, which its refusals take turns in.
+has `SLOTS` registers, which its refusals reuse.
 """
 
 import zlib
@@ -12,11 +12,11 @@ from replication.core import failure_causes
 from replication.core.failure_causes import Cause
 
 SLOTS = 100
-# This is no failure: the sender's setting has no effect here, and nobody must act.
+# This is no failure: the sender's setting has no effect here, and no action is needed.
 SETTINGS_STAY = "settings_stay"
 # The gate's message for a delete that the sender need not repeat: history is there to outlast it.
 KEPT_BY_HISTORY = "the bucket's history protects it"
-# The end of the reason of a copy job that makes up for a refusal.
+# The suffix of the reason of a copy job that catches up after a refusal.
 NO_LONGER_REFUSED = "no longer refuses the bucket"
 # A refusal that has not happened again for this long is not shown.
 LIFETIME = timedelta(days=7)
@@ -34,7 +34,7 @@ def is_problem(cause: str, message: str) -> bool:
 
 
 def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
-    """Return what the receiving region has refused, as a headline."""
+    """Return the headline of a refusal in the receiving region."""
     sender = f"{account} in {region}" if account else region
     if cause == Cause.NOT_ALLOWED:
         return f"Changes from {sender} to the bucket {bucket} are refused"
@@ -46,7 +46,7 @@ def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
 
 
 def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) -> str:
-    """Return what people in the receiving region can do.
+    """Return advice for operators in the receiving region.
 
     Args:
         owner: The owner of the bucket here; None if there is no such bucket.
@@ -79,7 +79,7 @@ def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) ->
 
 
 def describe_refusal(cause: str, message: str, *, region: str) -> str:
-    """Return for people in the sending region why `region` refuses changes, and what to do."""
+    """Describe for the sending region why `region` refuses changes, with advice."""
     advice = failure_causes.advice_for(cause)
     said = f": {message.rstrip('.')}" if message else ""
     return f"{advice.title(region)}{said}. {advice.fix}"
@@ -109,7 +109,7 @@ def is_rewrite_due(*, stored_count: int, new_count: int, stored_age: timedelta) 
 
 
 class ClearRateLimiter:
-    """Limits how often accepted changes end a refusal.
+    """Limits how often accepted changes clear a refusal.
 
     A policy may allow some changes of an account and refuse others. The refusal must then stay, or
     each batch would write a register.
@@ -119,7 +119,7 @@ class ClearRateLimiter:
         self._recent: list[tuple[datetime, object]] = []
 
     def take(self, key: object, now: datetime) -> bool:
-        """Return whether a refusal may be ended now, and count that."""
+        """Return whether a refusal may be cleared now, and count that."""
         recent = [(at, one) for at, one in self._recent if now - at < REWRITE_AFTER]
         is_allowed = sum(one == key for _, one in recent) < CLEARINGS_MAX
         self._recent = [*recent, (now, key)] if is_allowed else recent
@@ -130,7 +130,7 @@ class ClearRateLimiter:
 
 
 class ResendBackoff:
-    """Limits how often refused changes are sent again: each wait is twice the one before."""
+    """Exponential backoff for resending refused changes: each wait is twice the one before."""
 
     def __init__(self) -> None:
         # When each bucket may be sent again, and how often it was.

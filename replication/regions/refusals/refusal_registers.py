@@ -26,5 +26,5 @@ def store_register(
 
 
 def sanitize_text(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
-    """Return a text of another region as every database can store it."""
+    """Sanitise a text from another region so that every database can store it."""
     return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()

@@ -1,6 +1,6 @@
 """The buckets of this region that a paired region refuses as a whole, known to all nodes.
 
-While a bucket is refused, no large body is sent for it and copy jobs pass it over.
+While a bucket is refused, no large body is sent for it and copy jobs skip it.
 `replication.regions.copying.resending` begins and ends that.
 """
 
@@ -28,7 +28,7 @@ def refusal_for_rule(rule: Rule) -> RefusedBucket | None:
 
 
 def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
-    """Note that a rule's destination refuses what was written from `since` on, and why."""
+    """Record that a rule's destination refuses writes from `since` on, and why."""
     reason = refusal_registers.sanitize_text(reason)
     if known := RefusedBucket.objects.filter(region=rule.region, bucket=rule.bucket).first():
         is_same = (known.destination_bucket, known.reason) == (rule.target_bucket, reason)
@@ -44,13 +44,13 @@ def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
 
 
 def clear_refusal(region: str, bucket: str) -> None:
-    """Note that a region no longer refuses a bucket."""
+    """Record that a region no longer refuses a bucket."""
     if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
         refusal_registers.store_register(SCOPE, f"{region}/{bucket}", None, _apply)
 
 
 def clear_for_former_owner(region: str, bucket: str) -> None:
-    """End a refusal that was noted before the bucket's name passed to another account."""
+    """Clear a refusal that was recorded before the bucket's name passed to another account."""
     name = f"{region}/{bucket}"
     # During an upgrade there is no register, and the region's next answer decides.
     if registers.read(SCOPE, name) and bucket_owners.is_register_of_former_owner(

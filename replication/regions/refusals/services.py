@@ -33,7 +33,7 @@ def active_refusals() -> QuerySet[Refusal]:
 def record(  # noqa: PLR0913  (the fields of a refusal)
     *, region: str, bucket: str, account: str, cause: str, message: str, key: str, count: int
 ) -> None:
-    """Note that `count` changes for a bucket were refused. It neither raises nor waits for nodes.
+    """Record that `count` changes for a bucket were refused; never raises or waits for nodes.
 
     Args:
         account: The owner of the source bucket in `region`.
@@ -56,7 +56,7 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
 
 
 def clear(*, region: str, bucket: str, account: str) -> None:
-    """End the refusal of an account that may write to a bucket now. It never raises."""
+    """Clear the refusal of an account that may write to a bucket now. It never raises."""
     try:
         is_refused = (bucket, account) in _not_allowed_pairs(region)
         if is_refused and _clearings.take((region, bucket, account), clock.utcnow()):

@@ -1,4 +1,4 @@
-"""Asks paired regions about the destination buckets of rules, before anything is sent."""
+"""Checks the destination buckets of rules with paired regions, before anything is sent."""
 
 from cluster.rpc import recent_failures
 from replication.core.rules import Rule
@@ -11,12 +11,12 @@ from rs3gw.storage.selectors import find_bucket
 
 BUCKETS_MAX = 200
 SECONDS_MAX = 20.0
-# The preview is repeated while somebody types, and must not wait for a silent region each time.
+# The preview repeats during typing, and must not wait for an unreachable region each time.
 FAILURE_BACKOFF_SECONDS = 30.0
 
 
 def destination_warnings(rule: Rule) -> list[str]:
-    """Return what the writer of a rule should know of its destination; nothing if it is silent."""
+    """Return warnings about a rule's destination; none if it is unreachable."""
     peer = f"region {rule.region}"
     if recent_failures.is_failing(peer, within_seconds=FAILURE_BACKOFF_SECONDS):
         return []
@@ -28,7 +28,7 @@ def destination_warnings(rule: Rule) -> list[str]:
 
 
 def check_region_buckets(region: str) -> list[Check]:
-    """Return a check for each bucket that a region refuses, or whose settings it does not take."""
+    """Return a check for each bucket that a region refuses, or whose settings it ignores."""
     rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = {row.bucket: row.to_rule() for row in rows.select_related("region")}
     deadline = clock.monotonic() + SECONDS_MAX

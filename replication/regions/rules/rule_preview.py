@@ -38,7 +38,7 @@ PAGE_ROWS = 2000
 SECONDS_MAX = 2.0
 COMPRESSED_OBJECTS_MAX = 8
 COMPRESSED_BYTES_MAX = 256 * 1024
-# The preview is repeated while somebody types, so the free space is remembered.
+# The preview repeats during typing, so the free space is cached.
 FREE_BYTES_TTL_SECONDS = 30.0
 _free_bytes_cache: dict[str, tuple[float, int | None]] = process_state.resettable({})
 _PAGE = (
@@ -49,7 +49,7 @@ _PAGE = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Preview:
-    """What a rule would do.
+    """The predicted effect of a rule.
 
     Attributes:
         is_complete: False if the time ran out before all objects were counted.
@@ -81,7 +81,7 @@ class Preview:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trial:
-    """What a rule would do with one key.
+    """The result of testing a rule with one key.
 
     With `is_there`, the object exists, and its tags, size and type were used.
     """
@@ -114,7 +114,7 @@ def _competing_rules(rule: Rule) -> list[Rule]:
 
 
 def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
-    """Return what a rule would do with its bucket's objects; raise `ControlError` without one."""
+    """Preview a rule against its bucket's objects; raise `ControlError` without a bucket."""
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
         raise ControlError(f"There is no bucket {rule.bucket!r}.")

@@ -193,7 +193,7 @@ def _resend_overlapping_policies(rule: Rule, author: str) -> None:
 
 
 def _removes_copies(former: Rule, wanted: Rule, left: OnDeselect | None) -> bool:
-    """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
+    """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if undecided."""
     if left == OnDeselect.KEEP:
         return False
     unmatched = rule_preview.copies_no_longer_selected(wanted)

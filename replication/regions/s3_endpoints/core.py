@@ -84,7 +84,7 @@ def sidecar_key(key: str, etag: str) -> str:
 
 
 def parse_identity(text: str) -> SourceIdentity | None:
-    """Return what `SourceIdentity.to_text` wrote, None for any other text."""
+    """Parse the output of `SourceIdentity.to_text`; return None for any other text."""
     fields = text.split("/")
     if len(fields) != 8 or fields[0] != FORMAT:
         return None
@@ -127,7 +127,7 @@ class Step(StrEnum):
     DELETE = "delete"
     # The destination has a newer write than this node: retry once that write has arrived here.
     WAIT = "wait"
-    # Somebody else wrote this object, so an operator must decide.
+    # Another writer created this object, so an operator must decide.
     ASK = "ask"
 
 
@@ -223,7 +223,7 @@ def is_out_of_date(wanted: SourceIdentity | None, found: DestinationState | None
 def item_if_written_here(
     incarnation: str, key: str, identity: SourceIdentity | None
 ) -> Item | None:
-    """Return the item that this region wrote at a key there, None if somebody else wrote it."""
+    """Return the item that this region wrote at a remote key; None for another writer's."""
     if identity is None or identity.place != location_hash(incarnation, key):
         return None
     return Item(key, identity.version_id, identity.actor, identity.seq, "live")

@@ -167,7 +167,7 @@ class KeyResult:
 
 
 class UploadUnfinished(Exception):
-    """The turn is over; uploaded parts stay, and the next turn continues."""
+    """The turn has timed out; uploaded parts stay, and the next turn continues."""
 
 
 def result_for_error(error: Exception) -> KeyResult | None:

@@ -79,7 +79,7 @@ class KeyUpdate:
     """A key to synchronise.
 
     Attributes:
-        gone_versions: Ids of versions that were deleted for good.
+        gone_versions: Ids of versions that were permanently deleted.
         has_new_tags: Whether the tags there must be compared even if the object is the same.
         was_deleted: Whether a delete of the key is among the changes that are sent.
     """
@@ -96,7 +96,7 @@ class SyncCertainty(Enum):
     """Whether the copy is known to match the local state; if not, it is checked again later."""
 
     SURE = "sure"
-    # No majority of the members answered, or the claim may have run out.
+    # No majority of the members responded, or the claim may have expired.
     UNCLAIMED = "unclaimed"
     # The region shows a later version that is not known here yet.
     OVERTAKEN = "overtaken"
@@ -356,7 +356,7 @@ def _is_known(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
 
 
 def _delete_remote_version(remote: RemoteKey, version_id: str) -> None:
-    """Delete the copy of a version that was deleted for good here, if versions are kept there."""
+    """Delete the copy of a permanently deleted version, if the endpoint keeps versions."""
     if not remote.features.known.versioning:
         return
     versions = []

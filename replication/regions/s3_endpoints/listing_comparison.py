@@ -48,7 +48,7 @@ from rs3gw.storage.models import Bucket
 LISTED_MAX = 1000
 Q = TypeVar("Q")
 T = TypeVar("T")
-# Stands for an object that this node may not read.
+# Placeholder for an object that this node may not read.
 UNREADABLE = RemoteObject(mark=CopyMark(), content=Content())
 
 
@@ -118,7 +118,7 @@ class _ExpectedKey:
         )
 
     def items_to_send(self, there: SourceIdentity | None) -> set[Item]:
-        """Return what to send, given the remote object: the newest state, and its delete."""
+        """Return the items to send, given the remote object: the newest state, and its delete."""
         version_id = NULL_VERSION if there is None else there.version_id
         deletes = {
             original.item

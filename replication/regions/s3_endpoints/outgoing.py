@@ -82,7 +82,7 @@ def prepare_version(
             raise
         raise EventRefused(error.message, Cause.CANNOT_SEND) from None
     except Exception as error:
-        # A transform may be anybody's code, and its error must not stop other objects.
+        # A transform may be third-party code, and its error must not stop other objects.
         logger.exception("%s/%s cannot be transformed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
     copy = entries.entry_from_event(shaped, bucket)
@@ -108,7 +108,7 @@ def has_local_etag(entry: Entry) -> bool:
     """Return whether a version's ETag was computed here from its bytes.
 
     An import keeps the source's ETag, which need not be an MD5. That of a multipart object is
-    computed anew, except by an exact import.
+    recomputed, except by an exact import.
     """
     imported = entry.headers.imported
     return not imported or (bool(entry.parts) and MODIFIED_MS not in imported)

@@ -292,7 +292,7 @@ def _complete_upload(
 def _head_if_completed(
     remote: RemoteKey, prepared: OutgoingVersion, upload: ForeignUpload
 ) -> Mapping[str, Any]:
-    """Return the object's description, if an upload was completed and its answer lost.
+    """Return the object's HEAD response, if an upload was completed and its response lost.
 
     Raises:
         DestinationRefused: It was not completed; the next attempt begins another upload.

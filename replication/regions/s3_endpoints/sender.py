@@ -46,7 +46,7 @@ class S3Sender:
         ping(self._connection.client, self._connection.address, self._bucket)
 
     def canary(self, data: bytes) -> None:
-        """Write these bytes to a bucket that a rule leads to, read them back and remove them."""
+        """Write these bytes to a rule's destination bucket, read them back and remove them."""
         named = {"Bucket": self._bucket, "Key": f"{CANARY_KEY}/{secrets.token_hex(8)}"}
         client = self._connection.client
         try:

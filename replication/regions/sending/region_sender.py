@@ -80,7 +80,7 @@ class RegionSender(PeerSender):
         for incarnation, record in buckets.items():
             if rule := rules[incarnation]:
                 passage = event_rewriting.bucket_mapping(rule, settings.RS3GW_REGION)
-                # So the receiver tells a bucket that was created again from another bucket.
+                # This lets the receiver distinguish a recreated bucket from an unrelated one.
                 same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
                 there = {"name": passage.other_bucket, "same_as": same_as}
                 records[passage.incarnation(incarnation)] = {**record, **there}
@@ -118,7 +118,7 @@ class RegionSender(PeerSender):
         except BodyMissing as error:
             return "retry", reason_text(Cause.BODY_MISSING, error.message)
         except Exception as error:
-            # A transform may be anybody's code. Its failure must not stop other objects.
+            # A transform may be third-party code. Its failure must not stop other objects.
             logger.exception("event %s.%s cannot be sent", event.actor, event.seq)
             return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
@@ -128,7 +128,7 @@ def _results(
     outgoing: Sequence[Outgoing],
     answers: Sequence[ItemResult],
 ) -> list[ItemResult]:
-    """Return each original's result: the first failure among its events, or the last answer."""
+    """Return each original's result: the first failure among its events, or the last result."""
     by_dot = {(answer.actor, answer.seq): (answer.code, answer.reason) for answer in answers}
     results = []
     for original, sent in zip(originals, outgoing, strict=True):
@@ -147,7 +147,7 @@ def _results(
 def _with_earlier_context(
     former: Mapping[str, VectorClock], event: ReplicationEvent
 ) -> ReplicationEvent:
-    """Add to an event's context what earlier buckets of the same name held.
+    """Merge the clocks of earlier buckets of the same name into an event's context.
 
     Their copies are still there, and the write would otherwise conflict with them.
     """

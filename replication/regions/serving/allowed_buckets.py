@@ -1,4 +1,4 @@
-"""Tells a region which of its buckets may read through, because the rules are not stored there.
+"""Notifies a region which of its buckets may read through; the rules are not stored there.
 
 A new offer is sent at once, and all offers come with the report of links every minute. An offer
 grants nothing: the source checks its rules at each read.

@@ -1,6 +1,7 @@
-"""Answers the reads of another region: only with what a `read_through` rule would send there.
+"""Serves another region's reads, only with objects that a `read_through` rule would send there.
 
-The answer comes from this region's own index and no further region is asked, so reads cannot loop.
+The response comes from this region's own index and no further region is asked, so reads cannot
+loop.
 """
 
 from collections.abc import Iterator

@@ -15,7 +15,7 @@ from replication.models import ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.sending import region_routes
 
-# An address that did not answer is skipped for so long, so that not every client waits for it.
+# An unreachable address is skipped for this long, so that not every client waits for it.
 SKIP_SECONDS = 5.0
 PLAIN_BYTES_MAX = 16 * 2**20
 Request = TypeVar("Request", bound=Mapping[str, Any])
@@ -29,7 +29,7 @@ def call_region(
     request: Request,
     timeout_seconds: float | None = None,
 ) -> Answer:
-    """Return the answer of the first node of a region that gives one; else raise `PeerError`."""
+    """Return the response of the first reachable node of a region; else raise `PeerError`."""
     group = _nodes_of(region)
     if not group.clients:
         raise PeerUnreachable(f"{region} does not answer.")
@@ -55,7 +55,7 @@ def _nodes_of(region: str) -> PeerGroup:
 
 
 def _encrypted(region: str, endpoint: Endpoint[Request, Answer]) -> Endpoint[Request, Answer]:
-    """Return an endpoint for one call: the answer is bound to a nonce in the request."""
+    """Return an endpoint for one call: the response is bound to a nonce in the request."""
     nonce, plain = secrets.token_hex(), endpoint.answer
 
     def encode(request: Request) -> bytes:

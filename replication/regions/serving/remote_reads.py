@@ -67,11 +67,11 @@ def find_remote_version(
 
 
 def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | None:
-    """Return the version in an answer, if replication has yet to bring it to this bucket."""
+    """Return the version in a response, if it has not been replicated to this bucket yet."""
     event = _admitted_event(region, bucket, reply)
     if event is None:
         return None
-    # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
+    # A version that arrived and is gone was deleted here, even if its tombstone was purged.
     arrived = applied_ranges().get(event.actor)
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
@@ -81,7 +81,7 @@ def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | N
 
 
 def _admitted_event(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:
-    """Return the event of an answer as it would arrive; None unless it is of the bucket's owner."""
+    """Return a response's event as it would arrive; None unless it is of the bucket's owner."""
     event = ReplicationEvent.from_wire(reply["event"])
     record = reply.get("bucket")
     if record is None:

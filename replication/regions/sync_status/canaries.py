@@ -139,7 +139,7 @@ def link_statuses() -> list[LinkSyncStatus]:
 
 
 def _refusals() -> dict[str, tuple[str, ...]]:
-    """Return for each region which buckets' changes it refuses, why, and what to do."""
+    """Return for each region the buckets that it refuses, with reason and advice."""
     reasons = {
         (region, bucket, cause): describe_refusal(cause, message, region=region)
         for (region, bucket, cause), message in failures.refusal_reasons().items()
@@ -167,7 +167,7 @@ def _last_comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
     regions = {job.region: (job.compared_at, job.is_equal) for job in copies}
     rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__name__in=regions)
     rules = [row.to_rule() for row in rows.select_related("region")]
-    # What was found before a rule got its destination says nothing about that bucket.
+    # A comparison from before a rule got its destination says nothing about that bucket.
     covered = coverage.coverage_by_rule(rules)
     for rule in rules:
         compared_at = regions[rule.region][0]

@@ -1,7 +1,7 @@
 """How far the copies in this region lag behind the regions that send them.
 
-Only the sender knows what waits, so it is asked, but only while somebody checks health here. The
-age of its last answer counts as lag: during a cut, nothing arrives and copies become stale.
+Only the sender knows its backlog, so it is polled, but only while health is checked here. The
+age of its last response counts as lag: during a partition, nothing arrives and copies become stale.
 """
 
 import contextlib

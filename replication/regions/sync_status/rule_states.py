@@ -1,4 +1,4 @@
-"""The status of rules: what waits for each, for how long, and what went wrong last."""
+"""The status of rules: each one's backlog, lag and last error."""
 
 from collections import defaultdict
 from collections.abc import Iterable

@@ -31,7 +31,7 @@ from replication.regions.sync_status.core.rule_loops import Edge, Place, edges_v
 from replication.regions.transforms.core.event_rewriting import body_steps
 
 logger = logging.getLogger(__name__)
-# How long one node of a region may be silent before the next one is asked.
+# The timeout for one node of a region, before the next one is tried.
 NODE_SECONDS = 2.0
 EDGES_MAX = 10_000
 
@@ -76,7 +76,7 @@ def _parse_rules(answer: RuleList) -> list[Edge]:
 def _fetch_rules_by_region(
     regions: Sequence[event_transport.Destination],
 ) -> dict[str, list[Edge] | None]:
-    """Ask paired regions at once for their rules; None for one that does not answer."""
+    """Fetch the rules of paired regions in parallel; None for one that does not respond."""
     answers = call_many(map(_peer_group, regions), RULES.parsed_by(_parse_rules), None).answers
     silent: dict[str, list[Edge] | None] = dict.fromkeys(region.name for region in regions)
     # A region may name only its own rules.
@@ -102,7 +102,7 @@ def overview() -> Topology:
 
 
 def links_response(asking: str) -> LinkList:
-    """Return what a paired region may know: links to regions that it has buckets in common with."""
+    """Return the links that a paired region may see: to regions that it shares buckets with."""
     edges = edges_visible_to(asking, local_edges())
     visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
     members = [
@@ -121,7 +121,7 @@ def links_response(asking: str) -> LinkList:
 
 
 def refresh_link_reports() -> None:
-    """Ask every paired region for its links, and store the answers."""
+    """Fetch the links of every paired region, and store the reports."""
     replies = call_many(map(_peer_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
     for name, error in replies.errors.items():
         logger.info("%s does not report its links: %s", name, error)

@@ -1,7 +1,7 @@
-"""Tells whether a version has arrived in other regions: `x-amz-replication-status`.
+"""Reports whether a version has arrived in other regions: `x-amz-replication-status`.
 
 Each node reports the progress of its lanes by gossip. The others store it per disk, because that
-node may be gone later. Every read of an object asks, so answers use data up to a second old.
+node may be gone later. Every read of an object needs it, so responses use data up to a second old.
 """
 
 import logging
@@ -106,7 +106,7 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
             return status
     sent = _progress(rule.region, entry.actor)
     status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
-    # A region may answer a lane that it has a version which is only in a former destination.
+    # A region may confirm to a lane a version that it has only in a former destination.
     is_older = hlc.physical_ms(entry.hlc) < rule.places_since_ms
     if status is ArrivalStatus.COMPLETED and is_older and rule.name in _not_copied.get():
         return ArrivalStatus.PENDING
@@ -275,7 +275,7 @@ class _Reports:
             self._by_disk, self._stored = None, {}
 
 
-# Gossip reaches one web process, and clients ask any.
+# Gossip reaches one web process, but any process may serve a client.
 _newest: dict[int, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
 _newest_version = shared_state.shared_integers()
 _reports = process_state.resettable(_Reports())

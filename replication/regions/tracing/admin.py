@@ -44,7 +44,7 @@ class TraceActionForm(TraceForm):
 
 @page("trace/", "trace")
 def trace_page(request: HttpRequest) -> HttpResponse:
-    """Ask every node and region for a key, and say what is missing where."""
+    """Query every node and region for a key, and show where it is missing."""
     context: dict[str, Any] = {
         "title": "Trace an object",
         "asked": request.GET,
@@ -91,7 +91,7 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
 @page("trace/act/", "trace-act")
 @require_POST
 def trace_action(request: HttpRequest) -> HttpResponse:
-    """Copy the object to a region once more, or try again what is stuck."""
+    """Copy the object to a region once more, or retry a stuck delivery."""
     form = TraceActionForm(request.POST)
     if not form.is_valid():
         messages.error(request, "Enter a bucket and a key.")

@@ -91,7 +91,7 @@ class TraceQuery:
 
 
 def served_version_of(entry: Entry) -> ServedVersion:
-    """Return what a reader gets from an index entry."""
+    """Return the version that readers get from an index entry."""
     entry = entry.as_written()
     kind = ServedKind.DELETED if entry.is_tombstone else ServedKind.OBJECT
     return ServedVersion(
@@ -119,7 +119,7 @@ def entry_of(bucket: Bucket | None, question: TraceQuery) -> Entry | None:
 
 
 def local_report(question: TraceQuery) -> dict[str, Any]:
-    """Return all that this node knows of a key, as JSON values."""
+    """Return this node's report of a key, as JSON values."""
     entry = entry_of(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
@@ -235,13 +235,13 @@ def _ms(moment: datetime | None) -> int:
 
 
 def _reports_of_members(question: TraceQuery) -> Mapping[str, Json]:
-    """Return what each other member that answers in time knows of a key, by node id."""
+    """Return the report of each other member that responds in time, by node id."""
     peers = link_breakers.usable_members(cluster_selectors.registered_peers())
     return call_many(peers, TRACE, asdict(question)).answers
 
 
 class RegionPoll:
-    """Asks several regions in the background, each for its own bucket and key."""
+    """Queries several regions in the background, each for its own bucket and key."""
 
     def __init__(self, questions: Mapping[str, Json]) -> None:
         requests = []
@@ -258,7 +258,7 @@ class RegionPoll:
         self._calls = start_calls(TRACE, requests, timeout_seconds=REGION_SECONDS_MAX)
 
     def answers(self) -> dict[str, Json | str]:
-        """Return each region's answer, or the reason why there is none."""
+        """Return each region's response, or the reason why there is none."""
         replies = self._calls.wait()
         problems = {name: _describe_error(error) for name, error in replies.errors.items()}
         return {**self._s3_regions, **problems, **replies.answers}
@@ -269,7 +269,7 @@ def _describe_error(error: PeerError) -> str:
 
 
 def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, object]:
-    """Return what a remote region may know of a key here.
+    """Return the report of a key that a remote region is allowed to see.
 
     It learns what is served in a bucket that came from it or goes there. Of another bucket that
     accepts its changes, it learns whether it keeps versions, and about its own writes.
@@ -382,7 +382,7 @@ def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explai
 def _region_queries(
     bucket: Bucket, question: TraceQuery, rules: Iterable[Rule], explained: Iterable[Explained]
 ) -> dict[str, Json]:
-    """Return what to ask each region that a rule of the bucket names; no other is asked."""
+    """Return the query for each region that a rule of the bucket names; no other gets one."""
     chosen = {rule.rule for rule in explained if rule.is_chosen}
     ours = [rule for rule in rules if rule.bucket == bucket.name]
     # Sort the rule that sends the key last, so that its name for the key wins.
@@ -401,7 +401,7 @@ def _region_queries(
 
 
 def _parse_report(name: str, report: Json | str) -> KeyReport:
-    """Parse the answer of a node or region, which may be malformed."""
+    """Parse the response of a node or region, which may be malformed."""
     if isinstance(report, str):
         return KeyReport(name=name, problem=report, can_answer=report != NOT_RS3GW)
     try:

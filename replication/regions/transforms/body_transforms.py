@@ -1,4 +1,4 @@
-"""Applies those parts of a rule that need bodies or the index; `core.rewriting` does the rest.
+"""Applies those parts of a rule that need bodies or the index; see also `core.event_rewriting`.
 
 A transformed object is stored as a temporary body and sent like any other. An object that matches
 only since its tags changed is sent along with that change.

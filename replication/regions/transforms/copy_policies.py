@@ -1,4 +1,4 @@
-"""Gives the copy of a bucket a policy that fits it; `core.policy_fitting` rewrites the text."""
+"""Adapts a bucket's policy to its copy; `core.policy_rewriting` rewrites the text."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -46,7 +46,7 @@ def rewrite_for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | 
     original = str(payload.pop(field))
     text = rewrite_policy(original, renaming).text if setting == "policy" else None
     if text is None:
-        # What was copied earlier may allow more.
+        # A policy that was copied earlier may allow more.
         return replace(event, kind=_DELETE_KINDS[event.kind], payload=payload)
     return replace(event, payload={**payload, field: text})
 

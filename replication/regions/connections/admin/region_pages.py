@@ -257,7 +257,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Add what this region refuses from a paired one, and has opened to it."""
+        """Add this region's refusals and openings for a paired region to the context."""
         region = kwargs.get("obj")
         if region is not None and region.kind == RegionKind.RS3GW:
             context["incoming"] = incoming_context(region=region.name)
@@ -269,7 +269,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         return [path("<int:region_id>/test/", view, name=name), *super().get_urls()]
 
     def test_view(self, request: HttpRequest, region_id: int) -> HttpResponse:
-        """Test a region's connection and show what was found on its page."""
+        """Test a region's connection and show the results on its page."""
         region = self.get_object(request, str(region_id))
         if region is None or not self.has_change_permission(request, region):
             raise PermissionDenied

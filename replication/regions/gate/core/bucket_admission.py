@@ -15,7 +15,7 @@ from rs3gw.storage.core.bucket_name_rules import check_bucket_name, check_new_bu
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Source:
-    """A bucket of another region, with the name and incarnation that it asks for here.
+    """A bucket of another region, with the name and incarnation that it requests here.
 
     Attributes:
         account: Its owner.
@@ -70,7 +70,7 @@ class Holder:
 
 
 class AdmissionMode(Enum):
-    """How a source's changes reach a bucket here."""
+    """The basis on which a source's changes are admitted to a bucket here."""
 
     # They make a copy, or reach the copy or the original of that very bucket.
     SAME_BUCKET = auto()

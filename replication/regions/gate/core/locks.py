@@ -24,12 +24,12 @@ def has_legal_hold(lock: Lock) -> bool:
 
 
 def is_compliance_locked(lock: Lock, now: str) -> bool:
-    """Return whether nobody can end a lock before its date."""
+    """Return whether a compliance retention is in force, which cannot be ended early."""
     return is_retained(lock, now) and lock["mode"] == COMPLIANCE
 
 
 def describe_lock(lock: Lock, now: str) -> str:
-    """Return what locks a version, for people; "" if nothing does."""
+    """Describe the lock on a version; "" if there is none."""
     if is_retained(lock, now):
         return f"a {str(lock['mode']).lower()} retention until {str(lock['until'])[:10]}"
     return "a legal hold" if has_legal_hold(lock) else ""

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """The gate's answer to one change.
+    """The gate's refusal of one change.
 
     Attributes:
         code: The result for the sender: `parked` or `retry` if it keeps the change.
-        cause: A `Cause` or `SETTINGS_STAY`; "" if nobody needs to be told.
+        cause: A `Cause` or `SETTINGS_STAY`; "" if it need not be reported.
         message: For people on both sides.
     """
 

@@ -1,7 +1,7 @@
 """Decides what an import from another S3 server does with each key.
 
 An import never replaces what was written or deleted here since it began. Imported objects follow
-their source until the import ends. All answers of the source are validated.
+their source until the import ends. All responses of the source are validated.
 """
 
 import contextlib
@@ -37,7 +37,7 @@ class Phase(StrEnum):
 
 
 class Step(StrEnum):
-    """What is to be done about a key, or why nothing is."""
+    """The action for a key, or the reason to skip it."""
 
     FETCH = "fetch"
     SAME = "same"
@@ -73,7 +73,7 @@ class Options:
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "Options":
-        """Return what `to_json` wrote, without names that are not known here."""
+        """Parse the output of `to_json`, ignoring unknown names."""
         return cls(**{name: value[name] for name in cls.__dataclass_fields__ if name in value})
 
 
@@ -95,7 +95,7 @@ class ListedVersion:
 
     @property
     def mark(self) -> dict[str, str]:
-        """What is stored with the copy, to recognise it; never empty."""
+        """The mark stored with the copy to recognise it; never empty."""
         kind = "delete" if self.is_delete else f"{self.size_bytes} bytes"
         found = {"etag": self.tag or kind, "version": self.version_id}
         return {name: text for name, text in found.items() if text}
@@ -103,7 +103,7 @@ class ListedVersion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalKeyState:
-    """What this region holds of a key.
+    """The state of a key in this region.
 
     Attributes:
         is_deleted: The newest version is a delete.
@@ -116,7 +116,7 @@ class LocalKeyState:
 
 
 def next_step(listed: ListedVersion, held: LocalKeyState | None) -> Step:
-    """Return what to do about the newest version of a key at its source."""
+    """Return the action for the newest version of a key at its source."""
     if held is None:
         return Step.FETCH
     if held.mark:
@@ -167,7 +167,7 @@ def key_problem(key: str) -> str:
 
 
 def normalize_etag(text: object) -> str:
-    """Return an entity tag as S3 makes them, "" for any other."""
+    """Return a normalised S3 entity tag; "" if it has another format."""
     tag = str(text or "").strip('"').lower()
     return tag if _TAG.fullmatch(tag) else ""
 
@@ -178,7 +178,7 @@ def is_md5(tag: str) -> bool:
 
 
 def part_count_of(tag: str) -> int:
-    """Return of how many parts an object was made, as its entity tag tells; 0 for none."""
+    """Return an object's part count according to its entity tag; 0 if it is not multipart."""
     match = _TAG.fullmatch(tag)
     return int(match[1] or 0) if match else 0
 
@@ -204,7 +204,7 @@ def fetch_part_bytes(size_bytes: int, tag: str, first_bytes: int, size_bytes_max
 
 
 def decode_header_value(value: object) -> str:
-    """Return the value of a header as text: what was encoded for the wire is decoded."""
+    """Decode the value of a header from its wire encoding."""
     text = str(value or "")
     with contextlib.suppress(UnicodeError):
         text = text.encode("latin-1").decode()

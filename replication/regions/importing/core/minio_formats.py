@@ -1,4 +1,4 @@
-"""Reads what MinIO's admin API returns: encrypted streams, and the metadata files of objects.
+"""Parses responses of MinIO's admin API: encrypted streams, and objects' metadata files.
 
 Every function raises `ValueError` for data of another format.
 """

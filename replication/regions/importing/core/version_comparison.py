@@ -21,7 +21,7 @@ def version_sort_key(entry: Entry) -> tuple[bool, float]:
 
 
 def entries_by_version_id(entries: Iterable[Entry]) -> dict[str, Entry]:
-    """Return the value that counts for each version id: a client's write beats the import's."""
+    """Return the winning value for each version id: a client's write beats the import's."""
     ordered = sorted(entries, key=lambda entry: (not is_imported(entry), entry.hlc))
     return {entry.version_id: entry for entry in ordered}
 
@@ -33,7 +33,7 @@ def ordered_live_versions(entries: Iterable[Entry]) -> list[Entry]:
 
 
 def out_of_order_versions(entries: Sequence[Entry]) -> list[Entry]:
-    """Return what must be written again, in this order, to put the versions of a key in order."""
+    """Return the versions to rewrite, in this order, to restore a key's version order."""
     if not any(map(is_imported, entries)):
         return []
     last = {entry.version_id: entry for entry in sorted(entries, key=lambda entry: entry.hlc)}

@@ -25,7 +25,7 @@ class BucketFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
-    """What waits for one destination.
+    """The backlog of one destination.
 
     Attributes:
         destination: Node or region.
@@ -87,7 +87,7 @@ class Outage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegionFacts:
-    """What is known of this region.
+    """The state of this region that an outage prediction needs.
 
     Attributes:
         electorate: Whose agreement counts.

@@ -13,7 +13,7 @@ NAMED_MAX = 3
 
 
 class Step(StrEnum):
-    """What can be done to a node."""
+    """An operator's action on a node."""
 
     LEAVE = "leave"
     RESUME = "resume"
@@ -23,7 +23,7 @@ class Step(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Effect:
-    """One thing that a step does, in a sentence; `tone` is `ok`, `info`, `warn` or `bad`."""
+    """One effect of a step, as a sentence; `tone` is `ok`, `info`, `warn` or `bad`."""
 
     tone: str
     text: str
@@ -31,7 +31,7 @@ class Effect:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """What is known before a step.
+    """The state of the cluster before a step.
 
     Attributes:
         copies_before: Copies of each object that are kept now.
@@ -69,7 +69,7 @@ class Facts:
 
 
 def effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
-    """Return what a step does, the most harmful first."""
+    """Return the effects of a step, the most harmful first."""
     order = ("bad", "warn", "info", "ok")
     return tuple(sorted(_EFFECTS_BY_STEP[step](facts), key=lambda effect: order.index(effect.tone)))
 

@@ -57,7 +57,7 @@ class FilterWidget(forms.Widget):
     def render(
         self, name: str, value: Any, attrs: dict[str, Any] | None = None, renderer: Any = None
     ) -> SafeString:
-        """Return the field; what was posted and cannot be read is shown as it was written."""
+        """Render the field; invalid input is shown as it was posted."""
         context = {"name": name, "id": (attrs or {}).get("id", name), **editors_context(value)}
         return SafeString(render_to_string("replication/filter.html", context))
 

@@ -1,4 +1,4 @@
-"""What a rule would do, shown beside its form while it is written."""
+"""The preview of a rule, shown beside its form while it is edited."""
 
 from dataclasses import replace
 from typing import Any
@@ -22,7 +22,7 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
 
-# The form asks at every pause in typing, so the limit is lower than for REST.
+# The form sends a request at every pause in typing, so the limit is lower than for REST.
 SECONDS_MAX = 0.7
 KEY_CHARS_MAX = 1024
 NEW_NAME = "new-rule"
@@ -37,7 +37,7 @@ class RulePreviewMixin(AdminMixin):
         return [path("preview/", view, name=name), *super().get_urls()]
 
     def preview_view(self, request: HttpRequest) -> HttpResponse:
-        """Return what the form's rule would do; nothing is saved."""
+        """Return the preview of the form's rule; nothing is saved."""
         stored = self.get_object(request, request.GET.get("rule") or "0")
         if not self.has_view_permission(request, stored):
             raise PermissionDenied
@@ -103,7 +103,7 @@ def _label(form: Any, name: str) -> str:
 
 
 def label_of(name: str) -> str:
-    """Return what the form calls an option of a rule."""
+    """Return the form's label for an option of a rule."""
     if name == SINCE:
         return "only new objects since"
     field: Any = BucketReplicationConfig._meta.get_field(name)
@@ -111,7 +111,7 @@ def label_of(name: str) -> str:
 
 
 def _rule_of(form: Any) -> Rule:
-    """Return the rule that a form asks for, or raise `ControlError`."""
+    """Return the rule that a form describes, or raise `ControlError`."""
     row = form.instance
     rule, _ = rule_writes.validate_rule(
         name=row.name or NEW_NAME, bucket=row.bucket, region=row.region, **row.to_rule().options()

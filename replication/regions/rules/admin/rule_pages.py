@@ -1,4 +1,4 @@
-"""Bucket rules, which lead to remote regions, in the admin."""
+"""The admin pages of bucket rules, which copy to remote regions."""
 
 import math
 from functools import partial
@@ -228,7 +228,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         return cleaned
 
     def _require_choice_for_copies(self, cleaned: dict[str, Any]) -> None:
-        """Ask what to do with copies that the edited rule no longer matches, if there are any."""
+        """Require a choice for copies that the edited rule no longer matches, if there are any."""
         options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
         wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
         unmatched = rule_preview.copies_no_longer_selected(wanted)
@@ -303,7 +303,7 @@ class BucketReplicationConfigAdmin(
         return f"{describe(status, rule.bucket, rule.owner)} {BUCKET_ADVICE.get(status, '')}"
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Show the home region of a shared rule, and what has become of a missing bucket."""
+        """Show the home region of a shared rule, and the status of a missing bucket."""
         if obj is None:
             return self.fieldsets
         first, *others = self.fieldsets

@@ -205,6 +205,6 @@ def leaf_conditions(objects: ReplicationFilter) -> Iterator[Condition]:
 
 
 def normalize_filter(objects: ReplicationFilter) -> ReplicationFilter:
-    """Return the plainest filter that means the same, so that two can be compared."""
+    """Return the normal form of a filter, so that two can be compared."""
     listed = conditions_of(objects)
     return objects if listed is None else filter_of(listed)

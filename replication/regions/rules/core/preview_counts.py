@@ -89,5 +89,5 @@ class Leaving:
 
 
 def time_left_seconds(wire_bytes: int, rate_bytes_per_second: float) -> float | None:
-    """Return how long so many bytes take; None when the rate is not known."""
+    """Return the transfer time of these bytes; None when the rate is unknown."""
     return wire_bytes / rate_bytes_per_second if rate_bytes_per_second > 0 else None

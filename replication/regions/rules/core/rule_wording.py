@@ -28,12 +28,12 @@ SINCE = "since_hlc"
 
 
 def describe_filter(objects: ReplicationFilter) -> str:
-    """Return what a filter asks for, such as `the key starts with “a/”`; "" for all objects."""
+    """Describe a filter, such as `the key starts with “a/”`; "" for all objects."""
     return " and ".join(_requirements(objects))
 
 
 def _requirements(objects: ReplicationFilter) -> Iterator[str]:
-    """Yield everything that must hold."""
+    """Yield a phrase for each required condition."""
     for item in leaf_conditions(objects):
         yield _phrase(item, is_negated=False)
     for part in objects.parts:
@@ -72,7 +72,7 @@ def _phrase(item: Condition, *, is_negated: bool) -> str:
 
 
 def rule_notes(rule: Rule) -> list[str]:
-    """Return what else a rule does, a sentence each; what rules do by default is left out."""
+    """Describe a rule's other effects, a sentence each; default behaviour is omitted."""
     transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
     notes = {
         "Nothing is sent while the rule is off.": not rule.is_enabled,

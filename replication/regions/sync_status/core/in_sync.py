@@ -11,7 +11,7 @@ from rs3gw.common.units import format_duration
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """What is known of one destination; ages in seconds, None for what never happened.
+    """The sync evidence of one destination; ages are in seconds, None if it never happened.
 
     Attributes:
         waiting: Changes that have not arrived there.

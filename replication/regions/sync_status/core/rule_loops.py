@@ -51,7 +51,7 @@ class Edge:
 
 
 def edges_visible_to(region: str, edges: Iterable[Edge]) -> list[Edge]:
-    """Return the edges that a region may know: those about buckets that lead to it or from it."""
+    """Return the edges that a region may see: those of buckets copied to or from it."""
     edges = list(edges)
     ends = {(edge.source, edge.target) for edge in edges}
     common = {place for end in ends for place in end if region in (end[0].region, end[1].region)}
@@ -59,7 +59,7 @@ def edges_visible_to(region: str, edges: Iterable[Edge]) -> list[Edge]:
 
 
 def warnings(edges: Iterable[Edge]) -> list[str]:
-    """Return what an operator should know about these rules together, as sentences."""
+    """Return warnings about the combination of these rules, as sentences."""
     ordered = sorted(set(edges), key=lambda edge: (edge.source, edge.target))
     return [
         *_transforming_loop_warnings(ordered),

@@ -1,4 +1,4 @@
-"""Combines the answers of nodes and regions about where a key is."""
+"""Combines the responses of nodes and regions about where a key is."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -64,7 +64,7 @@ class ServedVersion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyReport:
-    """What a node or region answers about the key.
+    """The response of a node or region about the key.
 
     Attributes:
         problem: Why there is no answer; "" if there is one.

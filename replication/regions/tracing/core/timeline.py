@@ -65,7 +65,7 @@ def is_readable(event: Json) -> bool:
 
 
 def steps(events: Sequence[Json], rules: Sequence[Json], newest: tuple[int, int]) -> list[Step]:
-    """Return what happened, the oldest first.
+    """Return the steps of the timeline, the oldest first.
 
     Args:
         events: The changes of the key in the logs of all nodes, the oldest first.

@@ -20,7 +20,7 @@ IN_TRANSIT_STATES = frozenset({DeliveryPhase.WAITING, DeliveryPhase.RETRY})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explained:
-    """What one rule does with a change.
+    """The effect of one rule on a change.
 
     `is_chosen` if it sends the change. `reason` is why it does not, or a caveat if it does.
     """
@@ -68,7 +68,7 @@ def explain_rules(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """A node or a region, and what it has of the key.
+    """The state of the key on a node or in a region.
 
     Attributes:
         tone: `ok`, `warn`, `bad`, `info` or `off`.
@@ -88,7 +88,7 @@ class Place:
 
     @property
     def is_moving(self) -> bool:
-        """Return whether the newest version is on its way there, by itself."""
+        """Return whether the newest version is in transit there, with no action needed."""
         return self.leg is not None and self.leg.state in IN_TRANSIT_STATES and not self.has_newest
 
 
@@ -114,7 +114,7 @@ class Summary:
 def deliveries_by_region(
     newest: ServedVersion | None, events: Iterable[Json]
 ) -> dict[str, DeliveryStatus]:
-    """Return how far the newest version is on its way to each region, as its sender says."""
+    """Return the newest version's delivery status for each region, as its sender reports it."""
     legs: dict[str, DeliveryStatus] = {}
     for event in events:
         if newest is None or (event.get("actor"), event.get("seq")) != newest.dot:

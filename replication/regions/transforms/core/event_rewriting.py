@@ -54,7 +54,7 @@ Step = Mapping[str, Any]
 
 
 class BadTransform(ValueError):
-    """A step of a rule's transforms cannot be carried out; the message says which and why."""
+    """A step of a rule's transforms is invalid; the message says which and why."""
 
 
 @dataclass(frozen=True, slots=True)

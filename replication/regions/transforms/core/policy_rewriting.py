@@ -180,7 +180,7 @@ def _is_variable(part: str) -> bool:
 
 
 def _match_positions(parts: Sequence[str], start: str) -> list[int]:
-    """Return where a pattern may stand after it has matched `start`.
+    """Return the possible positions in a pattern after it has matched `start`.
 
     Raises:
         _NoFitError: That depends on a variable.
@@ -211,7 +211,7 @@ def _skip_wildcards(parts: Sequence[str], positions: Iterable[int]) -> set[int]:
 
 
 def _suffix_patterns(parts: Sequence[str], start: str) -> list[str]:
-    """Return patterns for what may follow `start` in the texts that a pattern matches."""
+    """Return patterns for the suffixes after `start` in the texts that a pattern matches."""
     rests = ["".join(parts[position:]) for position in _match_positions(parts, start)]
     return ["*"] if any(rest and not rest.strip("*") for rest in rests) else rests
 
@@ -317,7 +317,7 @@ class _StatementRewriter:
         return prefix
 
     def _conditions(self, conditions: Mapping[str, Any], *, denies: bool) -> dict[str, Any] | None:
-        """Return the conditions that fit; None if the statement never applies to the copy."""
+        """Return the rewritten conditions; None if the statement never applies to the copy."""
         fitted: dict[str, dict[str, Any]] = {}
         for operator, keys in conditions.items():
             for key, values in keys.items():
