@@ -42,12 +42,12 @@ def main() -> None:
     sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
     from django.core.management import execute_from_command_line
 
-    from rs3gw.audit.command_recording import logged, system_user
+    from rs3gw.audit.command_recording import audit_command, system_user
 
     # Django's `changepassword` asks for this name too.
     os.environ.setdefault("LOGNAME", system_user())
     try:
-        with logged(sys.argv[1:]):
+        with audit_command(sys.argv[1:]):
             execute_from_command_line(sys.argv)
     except Rs3gwError as error:
         if isinstance(error, SettingError):

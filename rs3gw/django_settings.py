@@ -111,7 +111,7 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
 ]
 
-CSRF_FAILURE_VIEW = "rs3gw.console.refused_form.refuse"
+CSRF_FAILURE_VIEW = "rs3gw.console.refused_form.csrf_failure"
 LOGIN_URL = "admin:login"
 LOGIN_REDIRECT_URL = "admin:index"
 ACCOUNT_ADAPTER = "rs3gw.people.adapters.AccountAdapter"

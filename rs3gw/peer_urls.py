@@ -14,7 +14,16 @@ urlpatterns = [
     path("_cluster/", include("replication.peer_urls")),
     path(
         "_cluster/",
-        include(routes(queue_sync.answer, members.serve_report, issued_sessions.serve_sessions)),
+        include(
+            routes(
+                queue_sync.handle_queue_request,
+                members.serve_report,
+                issued_sessions.serve_sessions,
+            )
+        ),
     ),
-    path("_cluster/", include(routes(daily_usage.answer_peer, task_list.answer_peer))),
+    path(
+        "_cluster/",
+        include(routes(daily_usage.handle_usage_request, task_list.handle_tasks_request)),
+    ),
 ]

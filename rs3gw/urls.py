@@ -30,10 +30,10 @@ urlpatterns = [
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
     re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),
     # For `mc ready`, and load balancers that were set up for MinIO.
-    path("minio/health/live", health_checks.live),
-    re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health_checks.ready),
-    re_path(r"^healthz/live/?$", health_checks.live, name="live"),
-    re_path(r"^healthz/ready/?$", health_checks.ready, name="ready"),
-    re_path(r"^healthz/region/?$", site_health.check),
-    re_path(r"^healthz/buckets/(?P<name>[^/]+)/?$", site_health.check),
+    path("minio/health/live", health_checks.liveness),
+    re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health_checks.readiness),
+    re_path(r"^healthz/live/?$", health_checks.liveness, name="live"),
+    re_path(r"^healthz/ready/?$", health_checks.readiness, name="ready"),
+    re_path(r"^healthz/region/?$", site_health.site_health_check),
+    re_path(r"^healthz/buckets/(?P<name>[^/]+)/?$", site_health.site_health_check),
 ]

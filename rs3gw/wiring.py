@@ -88,7 +88,12 @@ def _connect_membership() -> None:
     hooks.may_shrink.connect(gaps.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(
-        [drain.flush_member_lanes, gaps.hand_over, leave_handover.copy_out, queue_sync.hand_over]
+        [
+            drain.flush_member_lanes,
+            gaps.hand_over,
+            leave_handover.copy_out,
+            queue_sync.hand_over_queues,
+        ]
     )
     transport.refused_as_removed.connect(removal.notice_refusal)
 
@@ -142,11 +147,11 @@ def _connect_s3() -> None:
 
 
 def _connect_notifications() -> None:
-    notification_hooks.attach.connect(capture.attach)
-    notification_hooks.receive.connect(capture.receive)
+    notification_hooks.attach.connect(capture.attach_notifications)
+    notification_hooks.receive.connect(capture.queue_attached)
     notification_hooks.rules_saved.connect(recovery.on_rules_saved)
-    notification_hooks.wake.connect(delivery.wake)
-    measuring.notification_measures.connect(status.measures)
+    notification_hooks.wake.connect(delivery.start_due_deliveries)
+    measuring.notification_measures.connect(status.alert_measures)
 
 
 def _define_registers() -> None:
@@ -165,7 +170,7 @@ def _define_registers() -> None:
     groups_and_policies.define_registers()
     sessions.define_registers()
     people_registers.define_registers()
-    registers.define(targets.SCOPE, targets.apply)
+    registers.define(targets.SCOPE, targets.apply_register)
     registers.define(classes.SCOPE, classes.apply_register)
 
 

@@ -7,24 +7,24 @@ from typing import Any
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.decisions import Standing
+from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.models import AlertChannel, AlertRule, AlertStanding
 from rs3gw.common.crypto import secretbox
 
 RULE_SCOPE = "alert_rule"
 CHANNEL_SCOPE = "alert_channel"
-STANDING_SCOPE = "alert"
+ALERT_STATE_SCOPE = "alert"
 MAIL_SCOPE = "mail_server"
 PURPOSE = "alert-channel"
 _RULE_FIELDS = tuple(name for name in Rule.__dataclass_fields__ if name != "name")
-_STANDING_FIELDS = ("value", "since", "told_at", "ended_at")
+_ALERT_STATE_FIELDS = ("value", "since", "told_at", "ended_at")
 
 
 def define_registers() -> None:
     registers.define(MAIL_SCOPE, lambda *_: None)
     registers.define(RULE_SCOPE, apply_rule)
     registers.define(CHANNEL_SCOPE, apply_channel)
-    registers.define(STANDING_SCOPE, apply_standing)
+    registers.define(ALERT_STATE_SCOPE, apply_alert_state)
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
@@ -46,12 +46,12 @@ def apply_channel(name: str, value: registers.Value) -> None:
     AlertChannel.objects.update_or_create(name=name, defaults={**fields, "sealed": sealed})
 
 
-def apply_standing(name: str, value: registers.Value) -> None:
+def apply_alert_state(name: str, value: registers.Value) -> None:
     rule, node, about = name.split("/", 2)
     if value is None:
         AlertStanding.objects.filter(rule=rule, node=node, about=about).delete()
         return
-    fields = {field: value[field] for field in _STANDING_FIELDS}
+    fields = {field: value[field] for field in _ALERT_STATE_FIELDS}
     AlertStanding.objects.update_or_create(rule=rule, node=node, about=about, defaults=fields)
 
 
@@ -70,9 +70,11 @@ def put_channel(
     put_register(scope=CHANNEL_SCOPE, name=name, value=value, author=author)
 
 
-def put_standing(state: Standing) -> None:
-    value = {name: getattr(state, name) for name in _STANDING_FIELDS}
-    put_register(scope=STANDING_SCOPE, name=f"{state.rule}/{state.node}/{state.about}", value=value)
+def put_alert_state(state: AlertState) -> None:
+    value = {name: getattr(state, name) for name in _ALERT_STATE_FIELDS}
+    put_register(
+        scope=ALERT_STATE_SCOPE, name=f"{state.rule}/{state.node}/{state.about}", value=value
+    )
 
 
 def secrets_of(channel: AlertChannel) -> Mapping[str, Any]:

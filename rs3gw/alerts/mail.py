@@ -32,17 +32,17 @@ from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
 
 # No node can have this name.
-REGION = "of the region"
+REGION_REGISTER = "of the region"
 SECURITY = {"starttls": "STARTTLS (port 587)", "tls": "TLS (port 465)", "none": "None (port 25)"}
 PORTS = {"starttls": 587, "tls": 465, "none": 25}
 SUBJECT_CHARS_MAX = 150
 TIMEOUT_SECONDS = 10
-MISSING = "There is no mail server. Set one up under Alerts, or with RS3GW_SMTP_URL."
+NO_SERVER_MESSAGE = "There is no mail server. Set one up under Alerts, or with RS3GW_SMTP_URL."
 
 
-def saved() -> dict[str, Any]:
+def saved_settings() -> dict[str, Any]:
     """Return the saved server settings without the password; empty if there are none."""
-    value = registers.read(MAIL_SCOPE, REGION)
+    value = registers.read(MAIL_SCOPE, REGION_REGISTER)
     if value is None:
         return {}
     security = "tls" if value["is_secure"] else "starttls" if value["becomes_secure"] else "none"
@@ -50,13 +50,13 @@ def saved() -> dict[str, Any]:
     return {**fields, "security": security}
 
 
-def is_set_up() -> bool:
+def is_configured() -> bool:
     return bool(settings.RS3GW_MAIL.host or registers.read_all([MAIL_SCOPE]))
 
 
 def admin_url() -> str:
     """Return the admin URL for links in alerts."""
-    return str(saved().get("admin_url") or f"{conf.s3_url()}/admin/")
+    return str(saved_settings().get("admin_url") or f"{conf.s3_url()}/admin/")
 
 
 def save(fields: Mapping[str, Any], *, author: str) -> None:
@@ -68,11 +68,11 @@ def save(fields: Mapping[str, Any], *, author: str) -> None:
         becomes_secure=fields["security"] == "starttls",
     )
     if server.user and not server.password:
-        former = registers.read(MAIL_SCOPE, REGION) or {}
+        former = registers.read(MAIL_SCOPE, REGION_REGISTER) or {}
         # The stored password goes to no other server than the one it was entered for.
         if any(former.get(name) != getattr(server, name) for name in ("host", "port", "user")):
             raise AlertError("Enter the password of this user.", "password")
-        server = replace(server, password=_server_of(former).password)
+        server = replace(server, password=_from_register_value(former).password)
     if server.password and not server.user:
         raise AlertError("Enter the user that the password belongs to.", "user")
     if server.password and fields["security"] == "none":
@@ -80,23 +80,29 @@ def save(fields: Mapping[str, Any], *, author: str) -> None:
     url = fields["admin_url"] and f"{fields['admin_url'].rstrip('/').removesuffix('/admin')}/admin/"
     if fields["test_to"]:
         text = f"Test: {identity.load().node_id} can send mail"
-        _send(_allowed(server), [fields["test_to"]], text, f"{text}.\n{url or admin_url()}\n", {})
-    value = {**_value_of(server), "admin_url": url}
-    put_register(scope=MAIL_SCOPE, name=REGION, value=value, author=author)
+        _send(
+            _require_allowed_address(server),
+            [fields["test_to"]],
+            text,
+            f"{text}.\n{url or admin_url()}\n",
+            {},
+        )
+    value = {**_to_register_value(server), "admin_url": url}
+    put_register(scope=MAIL_SCOPE, name=REGION_REGISTER, value=value, author=author)
 
 
 def remove(*, author: str) -> None:
-    delete_register(scope=MAIL_SCOPE, name=REGION, author=author)
+    delete_register(scope=MAIL_SCOPE, name=REGION_REGISTER, author=author)
 
 
-def offer_own_server() -> None:
+def share_local_server() -> None:
     """Let nodes without RS3GW_SMTP_URL use this node's."""
     if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.closed_because():
         return
     name, configured = identity.load().node_id, settings.RS3GW_MAIL
     offered = registers.read(MAIL_SCOPE, name)
-    if configured.host and (offered is None or _server_of(offered) != configured):
-        put_register(scope=MAIL_SCOPE, name=name, value=_value_of(configured))
+    if configured.host and (offered is None or _from_register_value(offered) != configured):
+        put_register(scope=MAIL_SCOPE, name=name, value=_to_register_value(configured))
     elif offered and not configured.host:
         delete_register(scope=MAIL_SCOPE, name=name)
 
@@ -104,12 +110,12 @@ def offer_own_server() -> None:
 def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) -> None:
     """Send a mail now; raises `ChannelError` when it was not accepted."""
     stored, server = registers.read_all([MAIL_SCOPE]), settings.RS3GW_MAIL
-    if REGION in stored:
-        server = _allowed(_server_of(stored[REGION]))
+    if REGION_REGISTER in stored:
+        server = _require_allowed_address(_from_register_value(stored[REGION_REGISTER]))
     elif not server.host:
         if not stored:
-            raise ChannelError(MISSING)
-        server = _server_of([*stored.values()][-1])
+            raise ChannelError(NO_SERVER_MESSAGE)
+        server = _from_register_value([*stored.values()][-1])
     _send(server, to, subject, body, headers)
 
 
@@ -136,16 +142,18 @@ def _send(
     except SMTPAuthenticationError:
         raise ChannelError(f"{server.host} refuses the user or the password.") from None
     except SomeRecipientsRefused as error:
-        raise PartlyDelivered(f"{_refusals(server, error)} The others got the mail.") from None
+        raise PartlyDelivered(
+            f"{_refused_recipients_text(server, error)} The others got the mail."
+        ) from None
     except SMTPRecipientsRefused as error:
-        raise ChannelError(_refusals(server, error)) from None
+        raise ChannelError(_refused_recipients_text(server, error)) from None
     except SMTPSenderRefused as error:
-        answer = _answer(error.smtp_code, error.smtp_error)
+        answer = _format_smtp_reply(error.smtp_code, error.smtp_error)
         raise ChannelError(
             f"{server.host} refuses the sender {server.sender} ({answer})."
         ) from None
     except SMTPResponseException as error:
-        answer = _answer(error.smtp_code, error.smtp_error)
+        answer = _format_smtp_reply(error.smtp_code, error.smtp_error)
         raise ChannelError(
             f"{server.host}:{server.port} did not accept the mail. It answered: {answer}."
         ) from None
@@ -162,16 +170,18 @@ def _send(
         connection.close()
 
 
-def _refusals(server: MailServer, error: SMTPRecipientsRefused) -> str:
-    refused = [f"{address} ({_answer(*answer)})" for address, answer in error.recipients.items()]
+def _refused_recipients_text(server: MailServer, error: SMTPRecipientsRefused) -> str:
+    refused = [
+        f"{address} ({_format_smtp_reply(*answer)})" for address, answer in error.recipients.items()
+    ]
     return f"{server.host} refuses mail for {', '.join(refused)}."
 
 
-def _answer(code: int, text: str | bytes) -> str:
+def _format_smtp_reply(code: int, text: str | bytes) -> str:
     return f"{code} {printable(text)}".strip() if code > 0 else "something that is not SMTP"
 
 
-def _allowed(server: MailServer) -> MailServer:
+def _require_allowed_address(server: MailServer) -> MailServer:
     try:
         addresses.resolve_allowed(server.host, server.port, called=server.host)
     except Rs3gwError as error:
@@ -179,13 +189,13 @@ def _allowed(server: MailServer) -> MailServer:
     return server
 
 
-def _value_of(server: MailServer) -> dict[str, Any]:
+def _to_register_value(server: MailServer) -> dict[str, Any]:
     value = asdict(server)
     value["sealed"] = secretbox.seal_for_cluster(value.pop("password").encode(), purpose=PURPOSE)
     return value
 
 
-def _server_of(value: Mapping[str, Any]) -> MailServer:
+def _from_register_value(value: Mapping[str, Any]) -> MailServer:
     # This node may have saved it before it had a cluster secret.
     keys = [key for key in (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()) if key]
     password = secretbox.unseal_with_any(keys, value["sealed"], purpose=PURPOSE).decode()

@@ -19,7 +19,7 @@ from replication.repair.healing import body_health
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.episodes import GAP_SECONDS, Span
-from rs3gw.alerts.core.measures import MEASURES, rounded
+from rs3gw.alerts.core.measures import MEASURES, round_down
 from rs3gw.alerts.models import (
     ABOUT_CHARS_MAX,
     AlertChannel,
@@ -35,9 +35,9 @@ from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage import quota_usage
 
-KEPT_SECONDS = 8 * 86_400
+RETENTION_SECONDS = 8 * 86_400
 EVENTS_READ_MAX = 10_000
-CERTIFICATE_SECONDS = 14 * 86_400
+CERTIFICATE_WARNING_SECONDS = 14 * 86_400
 TASK_MEASURES: dict[str, str] = {
     TaskState.HANGING: "task_hangs",
     TaskState.FAILING: "task_fails",
@@ -50,10 +50,10 @@ _enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
 _current_readings = prepared(Reading.objects.filter(is_current=True))
 
 
-def take() -> dict[Key, float]:
+def measure_all() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
     down = {node.node_id for node in cluster.registered() if node.state == NodeState.FAILED}
-    values = _of_links(down) | _of_node() | of_tasks()
+    values = _measure_links(down) | _measure_node() | measure_tasks()
     for measure, names in (
         ("node_failed", down),
         ("node_evicted", failures.evicted_nodes()),
@@ -68,11 +68,11 @@ def take() -> dict[Key, float]:
     for quota in quota_usage.all_quotas():
         values["quota_used", f"The {quota.kind} {quota.name}"] = 100 * quota.used_ratio
     values.update(notification_measures())
-    values = {key: rounded(MEASURES[key[0]], value) for key, value in values.items()}
+    values = {key: round_down(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
 
 
-def _of_links(down: Collection[str]) -> dict[Key, float]:
+def _measure_links(down: Collection[str]) -> dict[Key, float]:
     """Return the problems of links. For a node that is down, its own alert is enough."""
     values: dict[Key, float] = defaultdict(float)
     for status in selectors.lanes_overview(events_read_max=EVENTS_READ_MAX):
@@ -90,11 +90,13 @@ def _of_links(down: Collection[str]) -> dict[Key, float]:
     return values
 
 
-def _of_node() -> dict[Key, float]:
+def _measure_node() -> dict[Key, float]:
     bodies, scrubbed_at = body_health.summary(), body_health.last_scrub_at()
-    ends = (certificates.expiry_seconds(), https_certificate_end())
+    ends = (certificates.expiry_seconds(), https_certificate_expiry())
     values = {
-        "certificate_ends": any(0 < end < clock.now() + CERTIFICATE_SECONDS for end in ends),
+        "certificate_ends": any(
+            0 < end < clock.now() + CERTIFICATE_WARNING_SECONDS for end in ends
+        ),
         "no_quorum": not cluster.is_quorum_available(),
         "held_deletes": failures.held_deletes(),
         "open_conflicts": failures.open_conflicts().count,
@@ -109,7 +111,7 @@ def _of_node() -> dict[Key, float]:
     return {(name, ""): float(value) for name, value in values.items()}
 
 
-def of_tasks() -> dict[Key, float]:
+def measure_tasks() -> dict[Key, float]:
     """Return the problems of background tasks."""
     tasks = task_states.local_statuses()
     # The scheduler runs this, so it is not stopped; it has only failed to report.
@@ -130,11 +132,12 @@ def failing_channels() -> set[str]:
     return {
         channel.name
         for channel in channels
-        if channel.name in failing or (channel.kind == ChannelKind.MAIL and not mail.is_set_up())
+        if channel.name in failing
+        or (channel.kind == ChannelKind.MAIL and not mail.is_configured())
     }
 
 
-def https_certificate_end() -> float:
+def https_certificate_expiry() -> float:
     """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
     try:
         certificate = x509.load_pem_x509_certificate(Path(settings.RS3GW_TLS_CERT).read_bytes())
@@ -143,7 +146,7 @@ def https_certificate_end() -> float:
     return certificate.not_valid_after_utc.timestamp()
 
 
-def store(values: Mapping[Key, float], now: float) -> None:
+def store_readings(values: Mapping[Key, float], now: float) -> None:
     """Store the present values; one that was stored and is missing now has become 0."""
     stored = {(row.measure, row.about): row for row in _current_readings()}
     values = {(name, about[:ABOUT_CHARS_MAX]): value for (name, about), value in values.items()}
@@ -165,15 +168,15 @@ def store(values: Mapping[Key, float], now: float) -> None:
             )
             for (name, about), value in changed.items()
         )
-        Reading.objects.filter(until__lt=now - KEPT_SECONDS).delete()
+        Reading.objects.filter(until__lt=now - RETENTION_SECONDS).delete()
 
 
-def current() -> dict[Key, float]:
+def current_values() -> dict[Key, float]:
     """Return the latest values that are not 0."""
     return {(row.measure, row.about): row.value for row in _current_readings()}
 
 
-def spans(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:
+def load_spans(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:
     """Return the values of some measures since a moment, the oldest first."""
     if not measures:
         return {}

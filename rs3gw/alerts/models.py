@@ -3,7 +3,7 @@
 from django.db import models
 
 from rs3gw.alerts.core.alert_rules import Severity
-from rs3gw.alerts.core.decisions import Standing
+from rs3gw.alerts.core.decisions import AlertState
 
 NAME_CHARS_MAX = 63
 ABOUT_CHARS_MAX = 120
@@ -77,8 +77,8 @@ class AlertStanding(models.Model):
     def __str__(self) -> str:
         return f"{self.rule} {self.node} {self.about}".strip()
 
-    def to_standing(self) -> Standing:
-        return Standing(**{name: getattr(self, name) for name in Standing.__dataclass_fields__})
+    def to_alert_state(self) -> AlertState:
+        return AlertState(**{name: getattr(self, name) for name in AlertState.__dataclass_fields__})
 
 
 class Reading(models.Model):

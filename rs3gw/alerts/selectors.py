@@ -8,10 +8,10 @@ from django.db.models import Max
 
 from replication.log.status import link_samples
 from rs3gw.alerts import mail, measuring
-from rs3gw.alerts.core.alert_message import sentence
+from rs3gw.alerts.core.alert_message import alert_text
 from rs3gw.alerts.core.alert_rules import DEFAULTS, TONES, Rule, make_rule
-from rs3gw.alerts.core.decisions import Standing
-from rs3gw.alerts.core.episodes import episodes
+from rs3gw.alerts.core.decisions import AlertState
+from rs3gw.alerts.core.episodes import firing_episodes
 from rs3gw.alerts.core.measures import MEASURES, format_value
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.alerts.models import (
@@ -25,7 +25,7 @@ from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
 
-FRESH = timedelta(minutes=3)
+SAMPLE_AGE_MAX = timedelta(minutes=3)
 ENDED_SHOWN = 10
 SHOWN_SECONDS = 7 * 86_400
 DEFAULT_NAMES = frozenset(rule.name for rule in DEFAULTS)
@@ -39,11 +39,11 @@ class Alert:
     """An alert that fires or fired, with its rule."""
 
     rule: Rule
-    state: Standing
+    state: AlertState
 
     @property
     def text(self) -> str:
-        return sentence(self.rule, self.state)
+        return alert_text(self.rule, self.state)
 
     @property
     def tone(self) -> str:
@@ -51,11 +51,11 @@ class Alert:
 
     @property
     def since(self) -> datetime:
-        return _moment(self.state.since)
+        return _to_datetime(self.state.since)
 
     @property
     def ended_at(self) -> datetime:
-        return _moment(self.state.ended_at)
+        return _to_datetime(self.state.ended_at)
 
     @property
     def is_muted(self) -> bool:
@@ -94,7 +94,7 @@ class RuleState:
     @property
     def muted_until(self) -> datetime | None:
         until = self.rule.muted_until
-        return _moment(until) if until > clock.now() else None
+        return _to_datetime(until) if until > clock.now() else None
 
     @property
     def state(self) -> tuple[str, str]:
@@ -136,7 +136,7 @@ class Period:
 
     @property
     def duration(self) -> str:
-        ended_at = self.ended_at or _moment(clock.now())
+        ended_at = self.ended_at or _to_datetime(clock.now())
         return format_duration((ended_at - self.since).total_seconds())
 
 
@@ -155,32 +155,35 @@ def changed_rules() -> list[Rule]:
     ]
 
 
-def rule_of(name: str) -> Rule:
+def get_rule(name: str) -> Rule:
     for rule in rules():
         if rule.name == name:
             return rule
     raise NoSuchAlert(f"There is no rule {name!r}.")
 
 
-def channel_of(name: str) -> AlertChannel:
+def get_channel(name: str) -> AlertChannel:
     channel = AlertChannel.objects.filter(name=name).first()
     if channel is None:
         raise NoSuchAlert(f"There is no channel {name!r}.")
     return channel
 
 
-def standings() -> list[Standing]:
-    return [row.to_standing() for row in _firing_rows()]
+def firing_states() -> list[AlertState]:
+    return [row.to_alert_state() for row in _firing_rows()]
 
 
 def firing_count() -> int:
     return AlertStanding.objects.filter(ended_at=0).count()
 
 
-def firing(known: Sequence[Rule] | None = None) -> list[Alert]:
+def firing_alerts(known: Sequence[Rule] | None = None) -> list[Alert]:
     """Return the alerts that fire in the region, the most severe first."""
-    alerts = _with_rules(standings(), rules() if known is None else known)
-    values, measured_here = measuring.current() if alerts else {}, ("", identity.load().node_id)
+    alerts = _with_rules(firing_states(), rules() if known is None else known)
+    values, measured_here = (
+        measuring.current_values() if alerts else {},
+        ("", identity.load().node_id),
+    )
     for index, alert in enumerate(alerts):
         value = values.get((alert.rule.measure, alert.state.about))
         if value and alert.state.node in measured_here:
@@ -189,21 +192,21 @@ def firing(known: Sequence[Rule] | None = None) -> list[Alert]:
     return sorted(alerts, key=lambda alert: (order.index(alert.rule.severity), alert.state.since))
 
 
-def ended(known: Sequence[Rule]) -> list[Alert]:
+def ended_alerts(known: Sequence[Rule]) -> list[Alert]:
     since = clock.now() - SHOWN_SECONDS
     rows = AlertStanding.objects.filter(ended_at__gt=since).order_by("-ended_at")[:ENDED_SHOWN]
-    return _with_rules([row.to_standing() for row in rows], known)
+    return _with_rules([row.to_alert_state() for row in rows], known)
 
 
-def _with_rules(alerts: Sequence[Standing], known: Sequence[Rule]) -> list[Alert]:
+def _with_rules(alerts: Sequence[AlertState], known: Sequence[Rule]) -> list[Alert]:
     by_name = {rule.name: rule for rule in known}
     return [
         Alert(rule=by_name[state.rule], state=state) for state in alerts if state.rule in by_name
     ]
 
 
-def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
-    values = measuring.current()
+def rule_states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
+    values = measuring.current_values()
     began = dict(AlertStanding.objects.values_list("rule").annotate(Max("since")))
     changed = set(AlertRule.objects.values_list("name", flat=True))
     result = []
@@ -215,7 +218,7 @@ def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
             value=by_about.get(worst, 0.0),
             about=worst,
             firing=sum(alert.rule.name == rule.name for alert in alerts),
-            fired_at=_moment(began[rule.name]) if rule.name in began else None,
+            fired_at=_to_datetime(began[rule.name]) if rule.name in began else None,
             is_own=rule.name not in DEFAULT_NAMES,
             is_changed=rule.name in changed,
         )
@@ -227,14 +230,16 @@ def would_have_fired(rule: Rule) -> list[Period]:
     """Return when a rule would have fired on this node in seven days, the latest first."""
     now = clock.now()
     periods = [
-        Period(about, _moment(one.since), _moment(one.ended_at) if one.ended_at else None)
-        for (_, about), spans in measuring.spans([rule.measure], since=now - SHOWN_SECONDS).items()
-        for one in episodes(rule, spans, now)
+        Period(about, _to_datetime(one.since), _to_datetime(one.ended_at) if one.ended_at else None)
+        for (_, about), spans in measuring.load_spans(
+            [rule.measure], since=now - SHOWN_SECONDS
+        ).items()
+        for one in firing_episodes(rule, spans, now)
     ]
     return sorted(periods, key=lambda period: period.since, reverse=True)
 
 
-def listeners(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:
+def channels_for_rule(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:
     return [
         channel
         for channel in known
@@ -254,21 +259,21 @@ def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> C
     sent = [row.settled_at for row in delivered]
     # A sent mail has an error if some of its recipients were refused.
     refusals = delivered[-1].last_error if delivered else ""
-    missing = mail.MISSING if channel.kind == "mail" and not mail.is_set_up() else ""
+    missing = mail.NO_SERVER_MESSAGE if channel.kind == "mail" and not mail.is_configured() else ""
     return ChannelState(
         channel=channel,
-        sent_at=_moment(max(sent)) if sent else None,
+        sent_at=_to_datetime(max(sent)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
         error=next((row.last_error for row in waiting if row.last_error), missing or refusals),
     )
 
 
-def is_watching() -> bool:
+def has_recent_measurements() -> bool:
     """Return whether this node's worker has measured lately."""
     sample = link_samples.last_sample()
-    return sample is not None and clock.utcnow() - sample.at <= FRESH
+    return sample is not None and clock.utcnow() - sample.at <= SAMPLE_AGE_MAX
 
 
-def _moment(seconds: float) -> datetime:
+def _to_datetime(seconds: float) -> datetime:
     return clock.from_ms(int(seconds * 1000))

@@ -10,9 +10,9 @@ from django.conf import settings
 
 from rs3gw.alerts import alert_registers, mail, selectors, webhook
 from rs3gw.alerts.core import alert_message
-from rs3gw.alerts.core.alert_message import KEPT_SECONDS
+from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.decisions import Step
+from rs3gw.alerts.core.decisions import Transition
 from rs3gw.alerts.errors import PartlyDelivered
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
@@ -21,14 +21,14 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
-WAITING_MAX = 200
-SENT_AT_ONCE_MAX = 20
-_any_waiting = prepared(
+PENDING_MAX = 200
+BATCH_SIZE_MAX = 20
+_any_pending = prepared(
     AlertMessage.objects.filter(state=MessageState.WAITING).values_list("id")[:1]
 )
 
 
-def _origin(now: float) -> dict[str, str]:
+def _origin_fields(now: float) -> dict[str, str]:
     return {
         "at": alert_message.iso_time(now),
         "node": identity.load().node_id,
@@ -37,11 +37,11 @@ def _origin(now: float) -> dict[str, str]:
     }
 
 
-def queue(rule: Rule, step: Step, listeners: Sequence[AlertChannel], now: float) -> None:
+def enqueue(rule: Rule, step: Transition, listeners: Sequence[AlertChannel], now: float) -> None:
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
-    document = alert_message.document(rule, step, _origin(now))
+    document = alert_message.build_message(rule, step, _origin_fields(now))
     for channel in listeners:
         AlertMessage.objects.get_or_create(
             message_id=alert_message.message_id(channel.name, step),
@@ -49,26 +49,26 @@ def queue(rule: Rule, step: Step, listeners: Sequence[AlertChannel], now: float)
         )
 
 
-def send_waiting(now: float) -> None:
+def send_pending(now: float) -> None:
     """Send waiting messages. When a channel fails, its later messages wait with it."""
-    if not _any_waiting():
+    if not _any_pending():
         return
     waiting = AlertMessage.objects.filter(state=MessageState.WAITING)
     channels = [channel for channel in selectors.channels() if channel.is_enabled]
     waiting.exclude(channel__in=[channel.name for channel in channels]).delete()
     for channel in channels:
-        _give_up(channel, now)
-        for message in waiting.filter(channel=channel.name).order_by("pk")[:SENT_AT_ONCE_MAX]:
+        _expire_messages(channel, now)
+        for message in waiting.filter(channel=channel.name).order_by("pk")[:BATCH_SIZE_MAX]:
             if message.next_attempt_at > now or not _send(channel, message):
                 break
 
 
-def _give_up(channel: AlertChannel, now: float) -> None:
+def _expire_messages(channel: AlertChannel, now: float) -> None:
     """Stop retrying messages older than a day, and the oldest when too many wait."""
     waiting = AlertMessage.objects.filter(state=MessageState.WAITING, channel=channel.name)
-    too_many = waiting.order_by("-pk").values_list("pk", flat=True)[WAITING_MAX:][:1]
+    too_many = waiting.order_by("-pk").values_list("pk", flat=True)[PENDING_MAX:][:1]
     given_up = {"state": MessageState.GIVEN_UP, "settled_at": now}
-    waiting.filter(created_at__lt=now - KEPT_SECONDS).update(**given_up)
+    waiting.filter(created_at__lt=now - RETRY_PERIOD_SECONDS).update(**given_up)
     for last in list(too_many):
         waiting.filter(pk__lte=last).update(**given_up)
 
@@ -104,11 +104,11 @@ def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str)
         webhook.post(stored["url"], stored["secret"], body)
 
 
-def test(channel: AlertChannel) -> None:
+def send_test(channel: AlertChannel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
-    document = {"kind": "test", "text": text, **_origin(now), "alert": None}
+    document = {"kind": "test", "text": text, **_origin_fields(now), "alert": None}
     refusal = None
     try:
         deliver(channel, document, message_id)

@@ -11,7 +11,7 @@ from django.core.validators import validate_email
 
 from replication.log.writes.register_writes import delete_register
 from rs3gw.alerts import alert_registers, selectors, sending
-from rs3gw.alerts.core.alert_rules import NAME, NAME_ALLOWED, Rule, check
+from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock
@@ -27,7 +27,7 @@ MUTE_SECONDS_DEFAULT = 3600
 
 def save_rule(rule: Rule, *, author: str) -> Rule:
     """Create or change a rule; raises `AlertError` when it is invalid."""
-    check(rule)
+    validate_rule(rule)
     unknown = set(rule.channels) - {channel.name for channel in selectors.channels()}
     if unknown:
         raise AlertError(f"There is no channel {', '.join(sorted(unknown))}.", "channels")
@@ -40,7 +40,7 @@ def save_rule(rule: Rule, *, author: str) -> Rule:
 
 def delete_rule(name: str, *, author: str) -> None:
     """Delete a rule; a built-in one is reset to its default."""
-    selectors.rule_of(name)
+    selectors.get_rule(name)
     if AlertRule.objects.filter(name=name).exists():
         delete_register(scope=alert_registers.RULE_SCOPE, name=name, author=author)
 
@@ -50,7 +50,7 @@ def mute(name: str, *, seconds: float, author: str) -> Rule:
     if not 0 <= seconds <= MUTE_SECONDS_MAX:
         raise AlertError("A rule can be muted for up to 90 days; 0 seconds unmutes it.")
     until = clock.now() + seconds if seconds else 0.0
-    return save_rule(replace(selectors.rule_of(name), muted_until=until), author=author)
+    return save_rule(replace(selectors.get_rule(name), muted_until=until), author=author)
 
 
 def save_channel(name: str, kind: str, fields: Mapping[str, Any], *, author: str) -> str:
@@ -95,8 +95,8 @@ def save_mail(
 
 def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
     """Return the stored channel of a name, None for a new one."""
-    if not NAME.fullmatch(name):
-        raise AlertError(NAME_ALLOWED, "name")
+    if not NAME_PATTERN.fullmatch(name):
+        raise AlertError(NAME_ERROR, "name")
     channel = AlertChannel.objects.filter(name=name).first()
     if channel is None and AlertChannel.objects.count() >= CHANNELS_MAX:
         raise AlertError(f"There are {CHANNELS_MAX} channels already. Delete one first.")
@@ -137,7 +137,7 @@ def _check_webhook(url: str, secret: str) -> str:
 
 def delete_channel(name: str, *, author: str) -> None:
     """Delete a channel, unless a rule notifies no other: it would notify all of them then."""
-    channel = selectors.channel_of(name)
+    channel = selectors.get_channel(name)
     notifying = [rule for rule in selectors.rules() if name in rule.channels]
     only = [rule.name for rule in notifying if rule.channels == (name,)]
     if only:
@@ -151,4 +151,4 @@ def delete_channel(name: str, *, author: str) -> None:
 
 
 def test_channel(name: str) -> None:
-    sending.test(selectors.channel_of(name))
+    sending.send_test(selectors.get_channel(name))

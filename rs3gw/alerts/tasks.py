@@ -5,8 +5,8 @@ from collections.abc import Mapping
 
 from cluster import selectors as cluster
 from rs3gw.alerts import alert_registers, mail, measuring, selectors, sending
-from rs3gw.alerts.core.decisions import Facts, Key, decide
-from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
+from rs3gw.alerts.core.decisions import EvaluationInput, Key, evaluate_rules
+from rs3gw.alerts.core.episodes import CLEAR_DELAY_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
@@ -24,12 +24,12 @@ WATCH_HANGS_AFTER_SECONDS = 60.0
 )
 def watch(**_: object) -> None:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
-    run_steps(_measure_and_evaluate, mail.offer_own_server)
+    run_steps(_measure_and_evaluate, mail.share_local_server)
 
 
 def _measure_and_evaluate() -> None:
     try:
-        values = measuring.take()
+        values = measuring.measure_all()
     except Exception:
         _evaluate_last_values()
         raise
@@ -38,21 +38,25 @@ def _measure_and_evaluate() -> None:
 
 def _evaluate_last_values() -> None:
     """Alert about tasks while measuring fails or hangs; other values stay, so no alert ends."""
-    last, of_tasks = measuring.current(), measuring.TASK_MEASURES.values()
-    _evaluate({key: last[key] for key in last if key[0] not in of_tasks} | measuring.of_tasks())
+    last, of_tasks = measuring.current_values(), measuring.TASK_MEASURES.values()
+    _evaluate(
+        {key: last[key] for key in last if key[0] not in of_tasks} | measuring.measure_tasks()
+    )
 
 
 def _evaluate(values: Mapping[Key, float]) -> None:
     now = clock.now()
-    measuring.store(values, now)
-    facts = _facts(values, now)
+    measuring.store_readings(values, now)
+    facts = _evaluation_input(values, now)
     rules = {rule.name: rule for rule in facts.rules}
-    for step in decide(facts, now):
+    for step in evaluate_rules(facts, now):
         if step.notification is not None:
             rule = rules[step.state.rule]
-            sending.queue(rule, step, selectors.listeners(rule, selectors.channels()), now)
+            sending.enqueue(
+                rule, step, selectors.channels_for_rule(rule, selectors.channels()), now
+            )
         try:
-            alert_registers.put_standing(step.state)
+            alert_registers.put_alert_state(step.state)
         except Rs3gwError as error:
             # The next round decides the same again, and its message has the same id.
             logger.warning("an alert cannot be replicated now: %s", error.message)
@@ -61,7 +65,7 @@ def _evaluate(values: Mapping[Key, float]) -> None:
 @background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
 def send(**_: object) -> None:
     """Send waiting alerts to their channels."""
-    run_steps(_evaluate_if_watch_hangs, lambda: sending.send_waiting(clock.now()))
+    run_steps(_evaluate_if_watch_hangs, lambda: sending.send_pending(clock.now()))
 
 
 def _evaluate_if_watch_hangs() -> None:
@@ -70,22 +74,22 @@ def _evaluate_if_watch_hangs() -> None:
         _evaluate_last_values()
 
 
-def _facts(values: Mapping[Key, float], now: float) -> Facts:
-    """Return the input of `decide`. History is read only for rules that may fire or end."""
-    rules, channels, firing = selectors.rules(), selectors.channels(), selectors.standings()
+def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInput:
+    """Return the input of `evaluate_rules`. History is read only for rules that may fire or end."""
+    rules, channels, firing = selectors.rules(), selectors.channels(), selectors.firing_states()
     own_id, routable = identity.load().node_id, [node.node_id for node in cluster.routable()]
     names = {state.rule for state in firing}
     for (measure, _), value in values.items():
         names.update(r.name for r in rules if r.measure == measure and value > r.threshold)
     relevant = [rule for rule in rules if rule.name in names]
     longest = max((rule.for_seconds for rule in relevant), default=0.0)
-    since = now - longest - CALM_SECONDS - GAP_SECONDS
-    return Facts(
+    since = now - longest - CLEAR_DELAY_SECONDS - GAP_SECONDS
+    return EvaluationInput(
         node=own_id,
         nodes={node.node_id for node in cluster.members()},
         reports_for_region=own_id == min(routable, default=own_id),
         rules=rules,
-        with_channels={rule.name for rule in rules if selectors.listeners(rule, channels)},
-        spans=measuring.spans({rule.measure for rule in relevant}, since=since),
+        with_channels={rule.name for rule in rules if selectors.channels_for_rule(rule, channels)},
+        spans=measuring.load_spans({rule.measure for rule in relevant}, since=since),
         states=firing,
     )

@@ -66,7 +66,7 @@ def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HT
         connection = http.client.HTTPSConnection(host, port, context=context)
     # The socket timeout limits each read; the timer stops a server that answers byte by byte.
     sock.settimeout(REQUEST_SECONDS_MAX)
-    timer = threading.Timer(REQUEST_SECONDS_MAX, hang_up, [sock])
+    timer = threading.Timer(REQUEST_SECONDS_MAX, shutdown_socket, [sock])
     timer.daemon = True
     timer.start()
     try:
@@ -89,6 +89,6 @@ def connect_to_any(ip_addresses: Sequence[str], port: int) -> socket.socket:
     raise failure
 
 
-def hang_up(sock: socket.socket) -> None:
+def shutdown_socket(sock: socket.socket) -> None:
     with suppress(OSError):  # The connection is already closed.
         socket.socket.shutdown(sock, socket.SHUT_RDWR)

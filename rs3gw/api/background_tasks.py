@@ -41,5 +41,5 @@ class TaskListView(APIView):
     )
     def get(self, request: Request) -> Response:
         """Return each background task with its interval, last run, duration and error."""
-        tasks = task_list.of_node(request.query_params.get("node", ""))
+        tasks = task_list.tasks_of_node(request.query_params.get("node", ""))
         return Response(TaskSerializer(tasks, many=True).data)

@@ -75,26 +75,28 @@ class HistoryView(APIView):
             "target_seconds": settings.RS3GW_LAG_TARGET_SECONDS,
             "at": [int(moment.timestamp()) for moment in history.at],
             "conflicts": history.conflicts,
-            "whole": _columns(history.whole),
+            "whole": _to_columns(history.whole),
             "links": [
-                {"kind": kind, "destination": name, **_columns(steps)}
+                {"kind": kind, "destination": name, **_to_columns(steps)}
                 for (kind, name), steps in history.links.items()
             ],
         }
 
 
-def _columns(steps: link_samples.Steps) -> Data:
+def _to_columns(steps: link_samples.Steps) -> Data:
     """Return a list for each figure; a step without a sample is None in all of them."""
     return {
-        "lag_seconds": [step and _rounded(step.lag_seconds or 0.0) for step in steps],
-        "p50_seconds": [step and _rounded(step.p50_seconds) for step in steps],
-        "p95_seconds": [step and _rounded(step.p95_seconds) for step in steps],
+        "lag_seconds": [step and _round_significant(step.lag_seconds or 0.0) for step in steps],
+        "p50_seconds": [step and _round_significant(step.p50_seconds) for step in steps],
+        "p95_seconds": [step and _round_significant(step.p95_seconds) for step in steps],
         "waiting": [step and step.waiting for step in steps],
         "waiting_bytes": [step and step.waiting_bytes for step in steps],
-        "bytes_per_second": [step and _rounded(step.rate_bytes_per_second) for step in steps],
+        "bytes_per_second": [
+            step and _round_significant(step.rate_bytes_per_second) for step in steps
+        ],
         "parked": [step and step.parked for step in steps],
     }
 
 
-def _rounded(value: float | None) -> float | None:
+def _round_significant(value: float | None) -> float | None:
     return None if value is None else float(f"{value:.{SIGNIFICANT_DIGITS}g}")

@@ -51,4 +51,4 @@ class WorkActionView(APIView):
     @operation("work_steer", answer=WorkSerializer)
     def post(self, request: Request, work_id: str, action: str) -> object:
         """Run one of the job's `actions`: `pause`, `resume`, `finish` or `cancel`."""
-        return work.steer(work_id, action, user=request.user)
+        return work.apply_job_action(work_id, action, user=request.user)

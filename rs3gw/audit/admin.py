@@ -33,5 +33,5 @@ class AuditEntryAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="What changed")
     def difference(self, entry: AuditEntry) -> SafeString:
-        rows = descriptions.rows(entry.changes)
+        rows = descriptions.change_rows(entry.changes)
         return table(["What", "Field", "Before", "After"], rows, "no recorded value")

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from rs3gw.common.logs import audit_trail
 
 # Not audited: these run as long as the node does, or start their own nodes.
-SERVICES = frozenset({"serve", "worker", "devcluster", "demo"})
+UNAUDITED_COMMANDS = frozenset({"serve", "worker", "devcluster", "demo"})
 # Django's own commands change people without reporting it to the audit trail.
 ALWAYS_RECORDED = frozenset({"changepassword", "createsuperuser"})
 
@@ -22,8 +22,8 @@ def system_user() -> str:
 
 
 @contextmanager
-def logged(arguments: Sequence[str]) -> Iterator[None]:
-    if not arguments or arguments[0] in SERVICES:
+def audit_command(arguments: Sequence[str]) -> Iterator[None]:
+    if not arguments or arguments[0] in UNAUDITED_COMMANDS:
         yield
         return
     with audit_trail.collect_changes() as changes:
@@ -31,10 +31,10 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
             yield
         finally:
             if changes or arguments[0] in ALWAYS_RECORDED:
-                _write(arguments, changes)
+                _record_command(arguments, changes)
 
 
-def _write(arguments: Sequence[str], changes: list[audit_trail.Change]) -> None:
+def _record_command(arguments: Sequence[str], changes: list[audit_trail.Change]) -> None:
     from rs3gw.audit import services
 
     who = os.environ.get("SUDO_USER") or system_user()

@@ -31,11 +31,11 @@ class AuditMiddleware:
             return self._get_response(request)
         with audit_trail.collect_changes() as changes:
             response = self._get_response(request)
-        if self._is_worth_an_entry(request, response, has_changes=bool(changes)):
+        if self._should_record(request, response, has_changes=bool(changes)):
             self._write(request, response, changes)
         return response
 
-    def _is_worth_an_entry(
+    def _should_record(
         self, request: HttpRequest, response: HttpResponse, *, has_changes: bool
     ) -> bool:
         if response.status_code in (401, 403):

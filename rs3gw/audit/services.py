@@ -8,7 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.db.models import F
 
-from rs3gw.audit.core.chain import Link, code_of, code_of_ends, first_break
+from rs3gw.audit.core.chain import ChainLink, ends_hmac, entry_hmac, find_broken_link
 from rs3gw.audit.core.difference import differences
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common import clock
@@ -17,8 +17,8 @@ from rs3gw.common.errors import SealError
 from rs3gw.common.logs.audit_trail import Change
 
 PURPOSE = "audit-log"
-ROWS_AT_ONCE = 1000
-WHO_MAX = 150
+CHUNK_ROWS = 1000
+USERNAME_CHARS_MAX = 150
 ACTION_MAX = 255
 
 
@@ -44,7 +44,7 @@ class Action:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class CheckResult:
     """The result of a check; `broken_at` is the first changed or missing entry."""
 
     entries: int
@@ -62,10 +62,10 @@ def record(entry: Action) -> None:
     ]
     row = AuditEntry(
         at=clock.utcnow().replace(microsecond=0),
-        who=_clean(entry.who, WHO_MAX),
+        who=_sanitize(entry.who, USERNAME_CHARS_MAX),
         via=entry.via,
         address=entry.address[:64],
-        action=_clean(entry.action, ACTION_MAX),
+        action=_sanitize(entry.action, ACTION_MAX),
         outcome=entry.outcome,
         status=entry.status,
         changes=changes,
@@ -80,7 +80,7 @@ def record(entry: Action) -> None:
         # If somebody changed the ends, break the chain here: every later check then reports it.
         chain.count -= 1
         previous = chain.code if ends_are_intact(key, chain) else "moved"
-        row.code = code_of(key, previous, row.number, _content(row))
+        row.code = entry_hmac(key, previous, row.number, _signed_content(row))
         row.save(force_insert=True)
         chain.count, chain.code = row.number, row.code
         chain.sealed_key = chain.sealed_key or secretbox.seal(key, purpose=PURPOSE)
@@ -88,32 +88,32 @@ def record(entry: Action) -> None:
         chain.save()
 
 
-def check() -> Finding:
+def verify_chain() -> CheckResult:
     """Check the whole chain."""
     chain = AuditChain.objects.filter(pk=1).first()
     if chain is None:
-        return Finding(0, None)
+        return CheckResult(0, None)
     kept, key = chain.count - chain.trimmed_count, key_of(chain)
-    broken = first_break(key, chain.trimmed_code, chain.trimmed_count + 1, _links())
+    broken = find_broken_link(key, chain.trimmed_code, chain.trimmed_count + 1, _chain_links())
     if broken is None:
         last = AuditEntry.objects.first()
         code, number = (last.code, last.number) if last else (chain.trimmed_code, chain.count)
         if (code, number) != (chain.code, chain.count) or not ends_are_intact(key, chain):
             broken = (last.number if last else chain.trimmed_count) + 1
-    return Finding(kept, broken)
+    return CheckResult(kept, broken)
 
 
-def _links() -> Iterator[Link]:
-    rows = AuditEntry.objects.order_by("number").iterator(chunk_size=ROWS_AT_ONCE)
-    return (Link(row.number, _content(row), row.code) for row in rows)
+def _chain_links() -> Iterator[ChainLink]:
+    rows = AuditEntry.objects.order_by("number").iterator(chunk_size=CHUNK_ROWS)
+    return (ChainLink(row.number, _signed_content(row), row.code) for row in rows)
 
 
-def _content(row: AuditEntry) -> dict[str, Any]:
+def _signed_content(row: AuditEntry) -> dict[str, Any]:
     names = ("who", "via", "address", "action", "outcome", "status", "changes")
     return {"at": int(row.at.timestamp()), **{name: getattr(row, name) for name in names}}
 
 
-def _clean(text: str, chars_max: int) -> str:
+def _sanitize(text: str, chars_max: int) -> str:
     """Replace control characters, which could forge lines of an export."""
     if text.isprintable():
         return text[:chars_max]
@@ -122,7 +122,7 @@ def _clean(text: str, chars_max: int) -> str:
 
 def ends_code(key: bytes, chain: AuditChain) -> str:
     trimmed, newest = (chain.trimmed_count, chain.trimmed_code), (chain.count, chain.code)
-    return code_of_ends(key, trimmed, newest)
+    return ends_hmac(key, trimmed, newest)
 
 
 def ends_are_intact(key: bytes, chain: AuditChain) -> bool:

@@ -18,7 +18,7 @@ from rs3gw.common.rest.api_paths import api_path
 from rs3gw.config import services
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import write_yaml
-from rs3gw.people.access import has_right
+from rs3gw.people.access import has_permission
 
 
 class YamlRenderer(BaseRenderer):
@@ -104,7 +104,7 @@ class PlanView(APIView):
     @operation("config_plan", body=WantedSerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Plan:
         """Show what a configuration would change, without changing anything."""
-        return _plan(data)
+        return _plan_from_request(data)
 
 
 class ApplyView(APIView):
@@ -114,15 +114,15 @@ class ApplyView(APIView):
     @operation("config_apply", body=ApplySerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Plan:
         """Apply a configuration, and return the changes."""
-        plan = _plan(data)
-        for section, permission in services.rights_for(plan).items():
-            if not has_right(request, permission):
+        plan = _plan_from_request(data)
+        for section, permission in services.required_permissions(plan).items():
+            if not has_permission(request, permission):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
         services.apply(plan, secret_of=data["secrets"].get, author=request.user.get_username())
         return plan
 
 
-def _plan(data: Data) -> Plan:
+def _plan_from_request(data: Data) -> Plan:
     given = data["configuration"]
     plan = services.plan_file if isinstance(given, str) else services.plan
     return plan(given, is_pruning=data["prune"])

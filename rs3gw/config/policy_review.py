@@ -4,12 +4,12 @@ from collections.abc import Iterable
 
 from rs3gw.config.core.document import BadConfiguration, Fields
 from rs3gw.config.core.plan import Change
-from rs3gw.config.sections.section import text_of
+from rs3gw.config.sections.section import compact_json
 from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.policy_parser import PolicyError
 
 
-def _policies(fields: Fields) -> dict[tuple[str, ...], Fields]:
+def _policies_by_path(fields: Fields) -> dict[tuple[str, ...], Fields]:
     """Return the policies of an object by their path in it."""
     if fields.get("policy"):
         return {("policy",): fields["policy"]}
@@ -25,13 +25,15 @@ def check_changes(changes: Iterable[Change]) -> list[str]:
     problems, warnings = [], []
     for change in changes:
         bucket = change.name if change.kind.section == "buckets" else ""
-        before = _policies(change.before)
-        for path, policy in _policies(change.after).items():
+        before = _policies_by_path(change.before)
+        for path, policy in _policies_by_path(change.after).items():
             if policy == before.get(path):
                 continue
-            text = text_of(policy)
+            text = compact_json(policy)
             try:
-                review.validate_policy(text, bucket=bucket, stored=text_of(before.get(path, {})))
+                review.validate_policy(
+                    text, bucket=bucket, stored=compact_json(before.get(path, {}))
+                )
             except PolicyError as error:
                 problems.append(change.problem(error.reason, *path, *error.path))
             else:

@@ -47,7 +47,7 @@ class ApplyStopped(Rs3gwError):
 
 def export() -> dict[str, Any]:
     """Return the configuration, without secrets, default values, or objects of deleted buckets."""
-    current = _current()
+    current = _current_document()
     for kind, section in _SECTIONS.items():
         lost = section.orphaned()
         current[kind] = {name: fields for name, fields in current[kind].items() if name not in lost}
@@ -71,7 +71,7 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
             raise BadConfiguration([Problem(problem, (REGION,))])
     wanted = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
-    current = _current()
+    current = _current_document()
     result = make_plan(current, wanted, KINDS, is_pruning=is_pruning, homes=homes)
     if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
@@ -79,10 +79,10 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
             for change in incomplete
         )
     of_policies = policy_review.check_changes(result.changes)
-    return replace(result, warnings=(*_without_effect(current, wanted, result), *of_policies))
+    return replace(result, warnings=(*_no_effect_warnings(current, wanted, result), *of_policies))
 
 
-def _without_effect(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:
+def _no_effect_warnings(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:
     """Warn of objects whose bucket name belongs to another account after the plan."""
     buckets = with_changes(current, planned.changes)["buckets"]
     changes = {(change.kind.section, change.name): change for change in planned.changes}
@@ -107,7 +107,7 @@ def plan_file(text: str, *, is_pruning: bool = False) -> Plan:
         raise BadConfiguration(with_positions(error.problems, text)) from None
 
 
-def rights_for(wanted: Plan) -> dict[str, str]:
+def required_permissions(wanted: Plan) -> dict[str, str]:
     """Return the permissions that a plan needs, by section."""
     sections = [_SECTIONS[change.kind.section] for change in wanted.changes]
     return {section.kind.section: section.permission for section in sections}
@@ -153,7 +153,7 @@ def _apply_change(change: Change, author: str) -> None:
         raise ControlError("Somebody removed it in the meantime.") from None
 
 
-def _current() -> dict[str, Mapping[str, Fields]]:
+def _current_document() -> dict[str, Mapping[str, Fields]]:
     return {name: section.read() for name, section in _SECTIONS.items()}
 
 

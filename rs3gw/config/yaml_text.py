@@ -94,13 +94,13 @@ class _Dumper(yaml.SafeDumper):
     """Writes strings so that they are read back unchanged."""
 
 
-def _write_text(dumper: yaml.SafeDumper, text: str) -> ScalarNode:
+def _represent_string(dumper: yaml.SafeDumper, text: str) -> ScalarNode:
     # Unquoted, these line breaks would be read as spaces.
     style = '"' if _UNICODE_LINE_BREAKS & set(text) else None
     return dumper.represent_scalar(f"{_TAG}str", text, style=style)
 
 
-_Dumper.add_representer(str, _write_text)
+_Dumper.add_representer(str, _represent_string)
 
 
 def read_yaml(text: str) -> Any:
@@ -111,7 +111,7 @@ def read_yaml(text: str) -> Any:
     try:
         return yaml.load(text, Loader=_Loader)  # noqa: S506  (a safe loader, made narrower)
     except yaml.MarkedYAMLError as error:
-        raise BadConfiguration([_describe(error, text)]) from None
+        raise BadConfiguration([_describe_error(error, text)]) from None
     except ReaderError as error:
         problem = f"this is not valid YAML: remove the character U+{error.character:04X}"
         raise BadConfiguration([f"{position(text, error.position)}: {problem}"]) from None
@@ -128,7 +128,7 @@ def _without_json_tabs(text: str) -> str:
     )
 
 
-def _describe(error: yaml.MarkedYAMLError, text: str) -> str:
+def _describe_error(error: yaml.MarkedYAMLError, text: str) -> str:
     mark, began, problem = error.problem_mark, error.context_mark, error.problem
     if mark is None:
         return str(problem)
@@ -139,11 +139,11 @@ def _describe(error: yaml.MarkedYAMLError, text: str) -> str:
     if text[mark.index : mark.index + 1] == "\t":
         problem = "YAML does not allow a tab here; use spaces"
     elif began is not None and began.line != mark.line:
-        problem = f"{problem} ({error.context} at {_position(began)})"
-    return f"{_position(mark)}: {problem}"
+        problem = f"{problem} ({error.context} at {_format_position(began)})"
+    return f"{_format_position(mark)}: {problem}"
 
 
-def _position(mark: Any) -> str:
+def _format_position(mark: Any) -> str:
     return f"line {mark.line + 1}, column {mark.column + 1}"
 
 
@@ -151,11 +151,13 @@ def with_positions(problems: Iterable[Problem], text: str) -> Iterator[Problem]:
     """Put the line and column in valid YAML before each problem that has a place in it."""
     root = yaml.compose(_without_json_tabs(text), Loader=_Loader)
     for number, problem in enumerate(problems):
-        mark = _mark_of(root, problem.path) if number < PROBLEMS_MAX else None
-        yield problem._replace(text=f"{_position(mark)}: {problem.text}") if mark else problem
+        mark = _find_mark(root, problem.path) if number < PROBLEMS_MAX else None
+        yield (
+            problem._replace(text=f"{_format_position(mark)}: {problem.text}") if mark else problem
+        )
 
 
-def _mark_of(node: Node | None, path: Path) -> Any:
+def _find_mark(node: Node | None, path: Path) -> Any:
     """Return where a value's name is, or its closest parent's; None if its object is missing."""
     marks = []
     for step in path:

@@ -47,19 +47,19 @@ class Setting:
 
 @page("settings/", "settings")
 @permission_required("cluster.view_node", raise_exception=True)
-def show(request: HttpRequest) -> HttpResponse:
+def settings_page(request: HttpRequest) -> HttpResponse:
     sections = groupby(effective_settings(), key=lambda setting: setting.section)
     context = {
         "title": "Settings",
         "sections": [(title, list(group)) for title, group in sections],
-        "limits": [_limit(row) for row in BandwidthLimit.objects.all()],
+        "limits": [_describe_limit(row) for row in BandwidthLimit.objects.all()],
         "backpressure": member_backlog.default_limits(),
         "buckets": _buckets_with_settings()[:BUCKETS_MAX],
     }
     return respond(request, "console/settings.html", context)
 
 
-def _limit(row: BandwidthLimit) -> dict[str, object]:
+def _describe_limit(row: BandwidthLimit) -> dict[str, object]:
     """Return the scope of a bandwidth limit, its current rate, and its schedule."""
     limit, now = row.to_limit(), clock.now()
     rate = limit.rate_at(now)
@@ -81,14 +81,14 @@ def _buckets_with_settings() -> list[dict[str, object]]:
         {
             "name": bucket.name,
             "backpressure": backpressure.get(str(bucket.incarnation), ""),
-            "strategy": _strategy(bucket.resolution),
+            "strategy": _strategy_text(bucket.resolution),
         }
         for bucket in selectors.list_buckets()
     ]
     return [bucket for bucket in buckets if bucket["backpressure"] or bucket["strategy"]]
 
 
-def _strategy(text: str) -> str:
+def _strategy_text(text: str) -> str:
     if not text:
         return ""
     try:
@@ -100,7 +100,7 @@ def _strategy(text: str) -> str:
 
 def effective_settings() -> list[Setting]:
     """Return every setting that this process has read, in the order of the manual."""
-    manual = _manual()
+    manual = _load_manual()
     order = {name: position for position, name in enumerate(manual)}
     listed = []
     for reading in sorted(readings(), key=lambda reading: order.get(reading.name, len(order))):
@@ -110,12 +110,12 @@ def effective_settings() -> list[Setting]:
 
 
 @lru_cache(maxsize=1)
-def _manual() -> dict[str, tuple[str, str]]:
+def _load_manual() -> dict[str, tuple[str, str]]:
     path = HOME / "docs" / "settings.md"
-    return dict(read_manual(path.read_text(encoding="utf-8"))) if path.is_file() else {}
+    return dict(parse_manual(path.read_text(encoding="utf-8"))) if path.is_file() else {}
 
 
-def read_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
+def parse_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the name of each setting in the manual's tables, with its section and description."""
     section = ""
     for line in document.splitlines():
@@ -147,10 +147,10 @@ def _value_text(reading: Reading) -> str:
     if isinstance(value, list | tuple):
         return ", ".join(map(str, value)) or "–"
     text = str(value)
-    return without_secrets(text) if "://" in text else text or "–"
+    return redact_url(text) if "://" in text else text or "–"
 
 
-def without_secrets(address: str) -> str:
+def redact_url(address: str) -> str:
     """Return an address without user name, password and options."""
     try:
         parts = urlsplit(address)

@@ -9,7 +9,7 @@ from rs3gw.people.services import role_of
 
 def forbidden(request: HttpRequest, exception: Exception) -> HttpResponse:
     advice = f"Your role is {role_of(request.user) or 'none'}. An admin can change it under People."
-    return _page(request, 403, "You may not do this", f"Nothing was changed. {advice}")
+    return _render_error_page(request, 403, "You may not do this", f"Nothing was changed. {advice}")
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
@@ -17,9 +17,9 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
         message = "There is nothing at this address. /api/docs/ lists the REST API."
         return JsonResponse({"code": "NotFound", "message": message}, status=404)
     advice = "The address is wrong, or the item was deleted. Use the search to find it by name."
-    return _page(request, 404, "This page does not exist", advice)
+    return _render_error_page(request, 404, "This page does not exist", advice)
 
 
-def _page(request: HttpRequest, status: int, title: str, advice: str) -> HttpResponse:
+def _render_error_page(request: HttpRequest, status: int, title: str, advice: str) -> HttpResponse:
     context = {**admin.site.each_context(request), "title": title, "advice": advice}
     return render(request, "console/error.html", context, status=status)

@@ -22,7 +22,7 @@ DECISIONS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class SidebarItem:
     """A sidebar link; `waiting` counts the pending decisions on its page."""
 
     label: str
@@ -33,9 +33,9 @@ class Item:
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class SidebarGroup:
     title: str
-    items: tuple[Item, ...]
+    items: tuple[SidebarItem, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class Section:
 
 
 @dataclass(frozen=True, slots=True)
-class InnerList:
+class InternalList:
     """An admin list of internal state."""
 
     label: str
@@ -67,76 +67,78 @@ class InnerList:
         return f"admin:{self.model}_changelist"
 
 
-INNER_LISTS = {
+INTERNAL_LISTS = {
     "Replication": (
-        InnerList(
+        InternalList(
             "Lanes",
             "replication_lane",
             "One lane for each destination, with its progress. You can pause and resume them.",
         ),
-        InnerList(
+        InternalList(
             "Links",
             "replication_peerlink",
             "Whether this node sends to a destination, and why not. Force it on or off.",
         ),
-        InnerList(
+        InternalList(
             "Event log",
             "replication_replicationeventrecord",
             "Every change that this node has written, until all other nodes have it.",
         ),
-        InnerList(
+        InternalList(
             "Deliveries",
             "replication_delivery",
             "Changes that did not arrive at once, with the next attempt or the reason.",
         ),
-        InnerList(
+        InternalList(
             "Jobs between regions",
             "replication_copyjob",
             "Copies of whole buckets, and of changes that a region missed while it was down.",
         ),
     ),
     "Repair": (
-        InnerList(
+        InternalList(
             "Comparisons",
             "replication_comparison",
             "Differences between this node's index and another node's, and what was repaired.",
         ),
-        InnerList(
+        InternalList(
             "Evictions",
             "replication_eviction",
             "Nodes that were down for so long that changes are no longer kept for them.",
         ),
-        InnerList("Leaves", "cluster_leaverun", "Every attempt of this node to leave the cluster."),
-        InnerList(
+        InternalList(
+            "Leaves", "cluster_leaverun", "Every attempt of this node to leave the cluster."
+        ),
+        InternalList(
             "Registers",
             "replication_register",
             "Settings, rules, regions and accounts, as all nodes share them.",
         ),
     ),
     "Storage": (
-        InnerList(
+        InternalList(
             "Healing",
             "replication_healingjob",
             "Jobs that find missing copies, rebuild lost ones and check stored data for damage.",
         ),
-        InnerList(
+        InternalList(
             "Objects to fetch or check",
             "replication_healingitem",
             "Work for the next repair run, and objects that have no readable copy yet.",
         ),
-        InnerList(
+        InternalList(
             "Damaged copies",
             "replication_damagedbody",
             "Damaged files. They were moved to quarantine and fetched again from another node.",
         ),
     ),
     "Waiting for a decision": (
-        InnerList(
+        InternalList(
             "Held deletes",
             "replication_deletehold",
             "Deletes from another region that exceed the safety limit.",
         ),
-        InnerList(
+        InternalList(
             "Quarantine",
             "replication_quarantinedversion",
             "Objects found only on a node that returned after a long downtime.",
@@ -226,13 +228,13 @@ SECTIONS = {
             "Inner workings",
             "admin:inner",
             "lane",
-            tuple(each.page for lists in INNER_LISTS.values() for each in lists),
+            tuple(each.page for lists in INTERNAL_LISTS.values() for each in lists),
         ),
     ),
 }
 
 
-def open_decisions() -> dict[str, int]:
+def pending_decision_counts() -> dict[str, int]:
     """Return the number of pending decisions, by admin page."""
     undecided = failures.pending_decision_counts()
     return {
@@ -242,28 +244,32 @@ def open_decisions() -> dict[str, int]:
     }
 
 
-def groups(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]) -> list[Group]:
-    """Return the sidebar for a path. `waiting` is what `open_decisions` returns."""
-    current = _current(path)
+def sidebar_groups(
+    path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]
+) -> list[SidebarGroup]:
+    """Return the sidebar for a path. `waiting` is what `pending_decision_counts` returns."""
+    current = _current_section(path)
     column = []
     for title, members in SECTIONS.items():
         items = tuple(
-            Item(one.label, url, one.icon, one is current, _count(waiting.get(one.page, 0)))
+            SidebarItem(
+                one.label, url, one.icon, one is current, _badge_text(waiting.get(one.page, 0))
+            )
             for one in members
             if (url := url_of(one.page))
             and (not one.permission or has_perm(one.permission))
             and (not one.is_quiet or one is current or waiting.get(one.page))
         )
         if items:
-            column.append(Group(title, items))
+            column.append(SidebarGroup(title, items))
     return column
 
 
-def _count(waiting: int) -> str:
+def _badge_text(waiting: int) -> str:
     return f"{COUNT_MAX}+" if waiting > COUNT_MAX else str(waiting or "")
 
 
-def sections() -> Iterator[Section]:
+def all_sections() -> Iterator[Section]:
     return chain.from_iterable(SECTIONS.values())
 
 
@@ -275,11 +281,11 @@ def url_of(page: str) -> str:
         return ""
 
 
-def _current(path: str) -> Section | None:
+def _current_section(path: str) -> Section | None:
     """Return the section of a path: the one with the longest matching URL."""
     index = url_of("admin:index")
     best, length = None, 0
-    for section in sections():
+    for section in all_sections():
         for url in filter(None, map(url_of, (section.page, *section.subpages))):
             is_there = path == url if url == index else path.startswith(url)
             if is_there and len(url) > length:
@@ -288,6 +294,6 @@ def _current(path: str) -> Section | None:
 
 
 @page("inner/", "inner")
-def show_inner(request: HttpRequest) -> HttpResponse:
-    context = {"title": "Inner workings", "chapters": INNER_LISTS}
+def inner_workings_page(request: HttpRequest) -> HttpResponse:
+    context = {"title": "Inner workings", "chapters": INTERNAL_LISTS}
     return respond(request, "console/inner.html", context)

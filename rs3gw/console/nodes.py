@@ -43,9 +43,9 @@ from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
 from rs3gw.storage.selectors import whole_usage
 
-SCARCE_PERCENT = 10
+LOW_SPACE_PERCENT = 10
 # Shares are shown in whole percent; one shard of eight is enough for that.
-SAMPLED_EACH = 8
+SHARD_SAMPLE_STEP = 8
 PERMISSIONS = dict.fromkeys(Step, "cluster.change_node") | {
     Step.REBUILD: "replication.change_healingjob"
 }
@@ -55,7 +55,7 @@ LABELS = {
     Step.REBUILD: "Rebuild",
     Step.REMOVE: "Remove",
 }
-QUESTIONS = {
+CONFIRMATION_TITLES = {
     Step.LEAVE: "Let {} leave the cluster?",
     Step.RESUME: "Keep {} in the cluster?",
     Step.REBUILD: "Copy missing objects to {}?",
@@ -75,7 +75,7 @@ MORE_PAGES = (
     open_list("State history", "cluster_nodetransition"),
     open_list("Removed nodes", "cluster_removednode"),
 )
-NEWCOMER_STEPS: dict[str, tuple[Callable[..., object], str]] = {
+JOIN_ACTIONS: dict[str, tuple[Callable[..., object], str]] = {
     "approve": (join_tokens.approve, "The node is approved and joins within a few seconds."),
     "refuse": (join_tokens.refuse, "The node was refused, and its token no longer works."),
 }
@@ -94,7 +94,7 @@ class Disk:
 
     @property
     def is_nearly_full(self) -> bool:
-        return self.used_percent > 100 - SCARCE_PERCENT
+        return self.used_percent > 100 - LOW_SPACE_PERCENT
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +104,7 @@ class Label:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
+class NodeRow:
     """A node on the page.
 
     Attributes:
@@ -127,8 +127,8 @@ class Row:
 
 @page("nodes/", "nodes")
 @permission_required("cluster.view_node", raise_exception=True)
-def show(request: HttpRequest) -> HttpResponse:
-    plan, rows = body_holders.current_plan(), _rows()
+def nodes_page(request: HttpRequest) -> HttpResponse:
+    plan, rows = body_holders.current_plan(), _node_rows()
     warnings = [
         selectors.closed_because(),
         *foreign_seeds.problems(),
@@ -137,7 +137,7 @@ def show(request: HttpRequest) -> HttpResponse:
     ]
     context = {
         "title": "Nodes",
-        "tiles": [_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
+        "tiles": [_nodes_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
         "rows": rows,
         "newcomers": join_tokens.waiting(),
         "warnings": list(filter(None, warnings)),
@@ -148,7 +148,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 @page("nodes/maintenance/", "maintenance")
-def maintenance(request: HttpRequest) -> HttpResponse:
+def maintenance_page(request: HttpRequest) -> HttpResponse:
     """Show the steps that are done on a node's own machine."""
     context = {
         "title": "Replace a disk, back up, upgrade",
@@ -158,36 +158,38 @@ def maintenance(request: HttpRequest) -> HttpResponse:
     return respond(request, "console/maintenance.html", context)
 
 
-def _rows() -> list[Row]:
+def _node_rows() -> list[NodeRow]:
     """Return the nodes as this one knows them, in a constant number of queries."""
     members = selectors.members()
     names, views = reachability.matrix()
     by_name = {node.node_id: node for node in members}
-    shares = _shares(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    shares = _object_shares(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = whole_usage()
     db_rows = selectors.snapshot().rows
     rows = []
     for facts in node_facts(members, evicted=failures.evicted_nodes()):
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
-        row = Row(
+        row = NodeRow(
             node=facts,
             pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
             disk=disk_of(node),
             share_percent=100 * share if share else None,
             share_bytes=int(share * total_bytes),
-            reachable=_reachable([one for one in views if one.node_id == node.node_id], len(names)),
-            if_it_fails=_if_it_fails(node),
-            note=_note(node),
-            buttons=_buttons(node),
+            reachable=_reachability_label(
+                [one for one in views if one.node_id == node.node_id], len(names)
+            ),
+            if_it_fails=_failure_impact_label(node),
+            note=_activity_note(node),
+            buttons=_node_buttons(node),
         )
         rows.append(row)
     return rows
 
 
 @lru_cache(maxsize=4)
-def _shares(plan: Plan, factor: int) -> Mapping[str, float]:
+def _object_shares(plan: Plan, factor: int) -> Mapping[str, float]:
     """Return each member's share of all objects: hashes are spread evenly over the shards."""
-    sample = dict.fromkeys(range(0, SHARDS, SAMPLED_EACH), Load(1, 0))
+    sample = dict.fromkeys(range(0, SHARDS, SHARD_SAMPLE_STEP), Load(1, 0))
     loads = body_placement.load_by_member(sample, plan, factor)
     return {name: load.bodies / len(sample) for name, load in loads.items()}
 
@@ -200,7 +202,7 @@ def disk_of(node: NodeInfo) -> Disk | None:
     return Disk(node.disk_free_bytes, node.disk_total_bytes)
 
 
-def _reachable(reported: Sequence[PeerView], nodes: int) -> Label:
+def _reachability_label(reported: Sequence[PeerView], nodes: int) -> Label:
     if not reported or nodes < 2:
         return Label("–")
     cut_off = [
@@ -214,7 +216,7 @@ def _reachable(reported: Sequence[PeerView], nodes: int) -> Label:
     return Label(f"not by {', '.join(cut_off[:2])}{more}", "warn")
 
 
-def _if_it_fails(node: NodeInfo) -> Label:
+def _failure_impact_label(node: NodeInfo) -> Label:
     snapshot = selectors.snapshot()
     reached = {other.node_id for other in snapshot.routable}
     if node.node_id not in reached:
@@ -226,7 +228,7 @@ def _if_it_fails(node: NodeInfo) -> Label:
     return Label("No majority", "warn")
 
 
-def _note(node: NodeInfo) -> str:
+def _activity_note(node: NodeInfo) -> str:
     if node.is_self and node.lifecycle == Lifecycle.LEAVING:
         run = leave_progress.open_run()
         return "" if run is None else f"{run.step}: {run.done:,} of {run.total:,}"
@@ -248,7 +250,7 @@ def _note(node: NodeInfo) -> str:
     )
 
 
-def _buttons(node: NodeInfo) -> list[Button]:
+def _node_buttons(node: NodeInfo) -> list[Button]:
     buttons = [
         Button(
             LABELS[step],
@@ -264,7 +266,7 @@ def _buttons(node: NodeInfo) -> list[Button]:
     return buttons
 
 
-def _up_tile(rows: Sequence[Row]) -> Tile:
+def _nodes_up_tile(rows: Sequence[NodeRow]) -> Tile:
     down = [row.node.node_id for row in rows if not row.node.is_up]
     return Tile(
         label="Nodes that are up",
@@ -301,7 +303,7 @@ def _copies_tile(plan: Plan) -> Tile:
     return Tile(label=label, value=str(wanted), detail="each on a different node")
 
 
-def _disk_tile(rows: Sequence[Row]) -> Tile:
+def _disk_tile(rows: Sequence[NodeRow]) -> Tile:
     reported = [(row.disk.used_percent, row.node.node_id, row.disk) for row in rows if row.disk]
     used_percent, name, disk = max(reported, key=lambda one: one[:2])
     return Tile(
@@ -313,7 +315,7 @@ def _disk_tile(rows: Sequence[Row]) -> Tile:
 
 
 @page("nodes/<str:node_id>/<str:step>/", "node-step")
-def take_step(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
+def node_step_view(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
     """Show the effects of a step (drain, remove, ...), and run it once confirmed."""
     if step not in list(Step):
         raise Http404("There is no such step.")
@@ -322,16 +324,16 @@ def take_step(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
         raise PermissionDenied
     with errors_as_messages(request):
         if request.method != "POST":
-            return _ask_to_confirm(request, node_id, wanted)
+            return _confirmation_page(request, node_id, wanted)
         _run_step(request, node_id, wanted)
         messages.success(request, SUCCESS_MESSAGES[wanted].format(node_id))
     return redirect("admin:nodes")
 
 
-def _ask_to_confirm(request: HttpRequest, node_id: str, step: Step) -> HttpResponse:
+def _confirmation_page(request: HttpRequest, node_id: str, step: Step) -> HttpResponse:
     prospect = node_removal.predict_step(node_id, step)
     context = {
-        "title": QUESTIONS[step].format(node_id),
+        "title": CONFIRMATION_TITLES[step].format(node_id),
         "prospect": prospect,
         "label": f"{LABELS[step]} {node_id}",
         "is_harmful": any(effect.tone == "bad" for effect in prospect.effects),
@@ -359,11 +361,11 @@ def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
 @page("newcomers/<str:action>/", "newcomer")
 @require_POST
 @permission_required("cluster.change_jointoken", raise_exception=True)
-def decide(request: HttpRequest, action: str) -> HttpResponse:
+def approve_or_refuse_node(request: HttpRequest, action: str) -> HttpResponse:
     """Approve or refuse a pending join request."""
-    if action not in NEWCOMER_STEPS:
+    if action not in JOIN_ACTIONS:
         raise Http404("There is no such step.")
-    change, success = NEWCOMER_STEPS[action]
+    change, success = JOIN_ACTIONS[action]
     with errors_as_messages(request):
         change(request.POST.get("token", ""), author=request.user.get_username())
         messages.success(request, success)

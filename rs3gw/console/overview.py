@@ -33,18 +33,18 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, retry_parked
 from rs3gw.common.web.pages import respond
 from rs3gw.console import refusals, replication_map, work
-from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
+from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
 from rs3gw.console.core.headline_and_findings import (
     TONES_WORST_FIRST,
     Finding,
-    Signals,
+    ProblemSignals,
+    format_waiting_count,
     list_problems,
+    overview_headline,
     since_text,
-    verdict,
-    waits,
 )
 from rs3gw.console.first_steps import first_steps
-from rs3gw.console.risks import risks, unconfirmed
+from rs3gw.console.risks import risk_findings, unconfirmed_node_finding
 from rs3gw.console.task_findings import task_findings
 from rs3gw.console.tiles import overview_tiles
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -52,7 +52,7 @@ from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, report
 
 LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
 # How far back the chart of lag may look.
-SPANS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
+CHART_PERIODS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
 HOUR_SECONDS = 3600
 LINKS_SHOWN = 25
 PROBLEMS_SHOWN = 8
@@ -71,10 +71,10 @@ _started_at = clock.monotonic()
 class LinkRow:
     source: str
     link: LinkFacts
-    spark: Spark
+    spark: Sparkline
 
 
-def show(request: HttpRequest) -> HttpResponse:
+def overview_page(request: HttpRequest) -> HttpResponse:
     now = clock.utcnow()
     nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
     reports = link_reports.recent_reports()
@@ -84,16 +84,16 @@ def show(request: HttpRequest) -> HttpResponse:
     last_hour = link_samples.read_history(
         HOUR_SECONDS, links=[link.key for link in links[:links_shown] if not link.node]
     )
-    links = _with_limit_of_rule(_with_targets_and_limits(links, last_hour))
+    links = _with_rule_limit(_with_targets_and_limits(links, last_hour))
     regions, jobs = list(ReplicationRegion.objects.all()), work.open_jobs()
-    warnings = risks(links, jobs)
-    signals = replace(_signals(), risks=warnings, alerts=_alerts(warnings, links))
-    headline = unconfirmed() or verdict(nodes, links, signals, now)
+    warnings = risk_findings(links, jobs)
+    signals = replace(_collect_signals(), risks=warnings, alerts=_alert_findings(warnings, links))
+    headline = unconfirmed_node_finding() or overview_headline(nodes, links, signals, now)
     problems = [one for one in list_problems(nodes, links, signals, now) if one != headline]
     problems_shown = len(problems) if request.GET.get("needs") == "all" else PROBLEMS_SHOWN
     seconds = request.GET.get("seconds", "")
-    span_seconds = next((span for span, _ in SPANS if str(span) == seconds), HOUR_SECONDS)
-    lag, lag_empty = _lag_by_link(
+    span_seconds = next((span for span, _ in CHART_PERIODS if str(span) == seconds), HOUR_SECONDS)
+    lag, lag_empty = _lag_chart_or_reason(
         last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
     context = {
@@ -105,14 +105,14 @@ def show(request: HttpRequest) -> HttpResponse:
         "tiles": overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],
         "needs_left_out": max(0, len(problems) - problems_shown),
-        "map": replication_map.draw(nodes, links, regions, reports),
-        "spans": SPANS,
+        "map": replication_map.draw_map(nodes, links, regions, reports),
+        "spans": CHART_PERIODS,
         "span_seconds": span_seconds,
         "lag": lag,
         "lag_empty": lag_empty,
         "work": jobs[:WORK_SHOWN],
         "work_left_out": max(0, len(jobs) - WORK_SHOWN),
-        "links": _rows(links[:links_shown], last_hour),
+        "links": _link_rows(links[:links_shown], last_hour),
         "links_left_out": max(0, len(links) - links_shown),
     }
     return respond(request, "console/overview.html", context, live=LIVE_PARTS)
@@ -151,7 +151,7 @@ def _with_targets_and_limits(links: Sequence[LinkFacts], history: History) -> li
     return completed
 
 
-def _with_limit_of_rule(links: list[LinkFacts]) -> list[LinkFacts]:
+def _with_rule_limit(links: list[LinkFacts]) -> list[LinkFacts]:
     """Give the slowest link to a region the bandwidth limit of a rule, if that is tighter."""
     to_regions = [link for link in links if link.kind == "region" and not link.node]
     slowest = max(to_regions, key=lambda link: link.lag_seconds, default=None)
@@ -165,30 +165,32 @@ def _with_limit_of_rule(links: list[LinkFacts]) -> list[LinkFacts]:
     return [limited if link is slowest else link for link in links]
 
 
-def _rows(links: Sequence[LinkFacts], history: History) -> list[LinkRow]:
+def _link_rows(links: Sequence[LinkFacts], history: History) -> list[LinkRow]:
     this_node = identity.load().node_id
     return [
         LinkRow(
             source=link.node or this_node,
             link=link,
-            spark=spark([] if link.node else list(map(_lag, history.links.get(link.key, ())))),
+            spark=sparkline(
+                [] if link.node else list(map(_lag_seconds, history.links.get(link.key, ())))
+            ),
         )
         for link in links
     ]
 
 
-def _lag(figures: LinkStats | None) -> float | None:
+def _lag_seconds(figures: LinkStats | None) -> float | None:
     return None if figures is None else figures.lag_seconds or 0.0
 
 
-def _lag_by_link(history: History) -> tuple[Chart | None, str]:
+def _lag_chart_or_reason(history: History) -> tuple[Chart | None, str]:
     """Return the chart of lag by link, or the reason why there is none."""
     if not any(history.whole):
         return None, "No figures yet. The worker records them once a minute."
     if not history.links:
         return None, "No link had anything to send in this period."
     lags = {
-        name: list(map(_lag, steps))
+        name: list(map(_lag_seconds, steps))
         for (_, name), steps in islice(history.links.items(), link_samples.LINKS_MAX)
     }
     return lag_chart(history.at, lags, settings.RS3GW_LAG_TARGET_SECONDS), ""
@@ -197,7 +199,7 @@ def _lag_by_link(history: History) -> tuple[Chart | None, str]:
 # --- problems ----------------------------------------------------------------------------------
 
 
-def _signals() -> Signals:
+def _collect_signals() -> ProblemSignals:
     conflicts, sample = failures.open_conflicts(), link_samples.last_sample()
     is_idle = sample is not None and clock.utcnow() - sample.at > IDLE_AFTER
     # An unconfirmed node records no samples.
@@ -210,7 +212,7 @@ def _signals() -> Signals:
         shared_state.has_supervisor() and clock.monotonic() - _started_at > WORKER_START_SECONDS
     )
     needs_quorum = settings.RS3GW_REPLICATION_MODE != "async"
-    return Signals(
+    return ProblemSignals(
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
         idle_since=sample.at if sample is not None and is_down else None,
         tasks=list(task_findings(tasks, reports_stopped=expects_worker and not is_down)),
@@ -218,41 +220,45 @@ def _signals() -> Signals:
         held_deletes=failures.held_deletes(),
         conflicts=conflicts.count,
         conflicts_since=conflicts.oldest_at,
-        pressure=_pressure(),
+        pressure=_backpressure_text(),
         degraded=bucket_consistency.degraded_buckets(),
         differs_from=failures.divergent_peer(),
         newcomers=join_tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.problems()), ""),
         certificate=certificates.problem(),
         differing_settings=region_wide_settings.describe(cluster.differing_settings()),
-        late_rule=_late_rule(link_samples.late_rules(sample)),
-        parked=_refused(),
-        refusals=list(refusals.of_other_regions()),
+        late_rule=_late_rule_text(link_samples.late_rules(sample)),
+        parked=_refusal_findings(),
+        refusals=list(refusals.incoming_refusal_findings()),
     )
 
 
-def _refused() -> list[Finding]:
+def _refusal_findings() -> list[Finding]:
     """Return the findings about this region's buckets and changes that destinations refuse."""
     buckets = list(RefusedBucket.objects.all())
     explained = {("region", one.region, Cause.NOT_ALLOWED.value) for one in buckets}
     parked = [
         one for one in failures.parked() if (one.kind, one.destination, one.cause) not in explained
     ]
-    return [*refusals.of_own_buckets(buckets), *map(_parked, parked[:PARKED_GROUPS_MAX])]
+    return [
+        *refusals.outgoing_refusal_findings(buckets),
+        *map(_parked_finding, parked[:PARKED_GROUPS_MAX]),
+    ]
 
 
-def _parked(failure: failures.Failure) -> Finding:
+def _parked_finding(failure: failures.Failure) -> Finding:
     """Return the finding about changes that a destination refuses for one cause."""
     names = {"kind": failure.kind, "destination": failure.destination, "cause": failure.cause}
     since = since_text(failure.since, clock.utcnow())
     reason = f" It says “{failure.said[:REASON_CHARS_MAX]}”." if failure.said else ""
-    detail = f"{waits(failure.count, 'change')} since {since}.{reason} {failure.advice.fix}"
+    waiting = format_waiting_count(failure.count, "change")
+    detail = f"{waiting} since {since}.{reason} {failure.advice.fix}"
     retry = retry_parked("Retry", ":".join(names.values()))
     show = Button("Show them", "admin:events", query=f"?{urlencode({**names, 'state': 'parked'})}")
     return Finding("bad", failure.title, detail, [retry, show])
 
 
-def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Finding]:
+def _alert_findings(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Finding]:
     """Return alerts that nothing else on the overview shows; muted ones were seen already."""
     this_node, now = {"", identity.load().node_id}, clock.utcnow()
     headlines = {re.sub(r"\d+ %", "", finding.headline) for finding in shown}
@@ -264,7 +270,7 @@ def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Findin
             detail=f"Alert “{alert.rule.title}”, since {since_text(alert.since, now)}.",
             buttons=[Button("Open alerts", "admin:alerts")],
         )
-        for alert in alerts.firing()
+        for alert in alerts.firing_alerts()
         if not alert.is_muted
         and re.sub(r"\d+ %", "", alert.text) not in headlines
         and (alert.rule.measure, alert.state.about) not in paused
@@ -272,7 +278,7 @@ def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Findin
     ]
 
 
-def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
+def _late_rule_text(late: Sequence[rpo_targets.MissedTarget]) -> str:
     """Describe the rule that misses its RPO target most, "" if none does."""
     if not late:
         return ""
@@ -284,7 +290,7 @@ def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
     )
 
 
-def _pressure() -> str:
+def _backpressure_text() -> str:
     """Describe how backpressure affects writes; "" if there is none."""
     waiting = member_backlog.current()
     decision = decide_backpressure(waiting, member_backlog.default_limits())

@@ -70,9 +70,9 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
 @page("parked/<str:action>/", "parked")
 @require_POST
 @permission_required("replication.change_delivery", raise_exception=True)
-def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
+def retry_or_skip_parked(request: HttpRequest, action: str) -> HttpResponse:
     """Send refused changes again, or skip them."""
-    parked = _parked(request.POST.get("delivery", ""))
+    parked = _parked_deliveries(request.POST.get("delivery", ""))
     if action == "retry":
         count = operator_actions.retry_parked(parked)
         messages.success(request, f"Sending again: {count} changes.")
@@ -85,7 +85,7 @@ def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
     return redirect_back(request)
 
 
-def _parked(which: str) -> list[Delivery]:
+def _parked_deliveries(which: str) -> list[Delivery]:
     """Return refused changes: "all", or those of a `kind:destination:cause`."""
     if which == "all":
         return failures.parked_deliveries(limit=PARKED_MAX)

@@ -11,27 +11,27 @@ from rs3gw.console.core.headline_and_findings import Finding
 SHOWN_MAX = 5
 
 
-def of_own_buckets(rows: Sequence[RefusedBucket]) -> list[Finding]:
+def outgoing_refusal_findings(rows: Sequence[RefusedBucket]) -> list[Finding]:
     """Return the buckets of this region that another one refuses."""
     findings = [
         Finding(
             "bad",
             f"{row.region} refuses the changes of {row.bucket}",
             row.reason,
-            [_open_rules(f"?{urlencode({'q': row.bucket})}")],
+            [_rules_button(f"?{urlencode({'q': row.bucket})}")],
         )
         for row in rows[:SHOWN_MAX]
     ]
     if (more := len(rows) - SHOWN_MAX) > 0:
-        findings.append(Finding("bad", f"Other refused buckets: {more:,}", "", [_open_rules("")]))
+        findings.append(Finding("bad", f"Other refused buckets: {more:,}", "", [_rules_button("")]))
     return findings
 
 
-def _open_rules(query: str) -> Button:
+def _rules_button(query: str) -> Button:
     return open_list("Open rules", "replication_bucketreplicationconfig", query)
 
 
-def of_other_regions() -> Iterator[Finding]:
+def incoming_refusal_findings() -> Iterator[Finding]:
     """Yield the changes of paired regions that this one refuses."""
     problems = [one for one in selectors.refused_changes() if one.is_problem]
     for one in problems[:SHOWN_MAX]:

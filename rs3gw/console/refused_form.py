@@ -6,14 +6,14 @@ from django.middleware.csrf import REASON_NO_CSRF_COOKIE
 from django.shortcuts import render
 
 
-def refuse(request: HttpRequest, reason: str = "") -> HttpResponse:
+def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     context = {"title": "The form was refused", "public_url": settings.RS3GW_PUBLIC_URL.rstrip("/")}
     return render(
-        request, "console/refused_form.html", context | _cause(request, reason), status=403
+        request, "console/refused_form.html", context | _likely_cause(request, reason), status=403
     )
 
 
-def _cause(request: HttpRequest, reason: str) -> dict[str, str]:
+def _likely_cause(request: HttpRequest, reason: str) -> dict[str, str]:
     """Return the likely cause, and the origin that the browser sent."""
     origin = request.headers.get("Origin", "")
     # The browser sets this header; a page cannot forge it.

@@ -9,10 +9,18 @@ from django.conf import settings
 from replication.log.status.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.headline_and_findings import TONES_WORST_FIRST, changes
-from rs3gw.console.core.map_drawing import RING_MAX, Matrix, Place, Ring, Route, matrix, ring
+from rs3gw.console.core.headline_and_findings import TONES_WORST_FIRST, format_change_count
+from rs3gw.console.core.map_drawing import (
+    RING_MAX,
+    Matrix,
+    Place,
+    Ring,
+    Route,
+    draw_matrix,
+    draw_ring,
+)
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
-from rs3gw.monitoring.link_and_node_states import facts_of
+from rs3gw.monitoring.link_and_node_states import link_from_report
 
 NODE_PAGE = "admin:nodes"
 REGION_PAGE = "admin:replication_replicationregion_changelist"
@@ -30,7 +38,7 @@ class Drawing:
     matrix: Matrix | None = None
 
 
-def draw(
+def draw_map(
     nodes: Sequence[NodeFacts],
     links: Sequence[LinkFacts],
     regions: Sequence[ReplicationRegion],
@@ -39,21 +47,24 @@ def draw(
     """Return a map of the regions; of the nodes if there is no other region."""
     if regions:
         by_region = {report.name: report for report in reports if report.kind == "region"}
-        places = [_this_region(nodes), *(_other_region(region, by_region) for region in regions)]
-        routes = _routes_of_regions(links, by_region)
+        places = [
+            _local_region_place(nodes),
+            *(_remote_region_place(region, by_region) for region in regions),
+        ]
+        routes = _region_routes(links, by_region)
         title = "Regions"
     else:
-        places, routes = _map_of_nodes(nodes, links)
+        places, routes = _node_places_and_routes(nodes, links)
         title = f"Nodes of {settings.RS3GW_REGION}"
     if len(places) < 2:
         return Drawing(title=title)
     if len(places) > RING_MAX:
-        return Drawing(title=title, matrix=matrix(places, routes))
-    rings = (ring(places, routes, is_tall=False), ring(places, routes, is_tall=True))
+        return Drawing(title=title, matrix=draw_matrix(places, routes))
+    rings = (draw_ring(places, routes, is_tall=False), draw_ring(places, routes, is_tall=True))
     return Drawing(title=title, rings=rings)
 
 
-def _this_region(nodes: Sequence[NodeFacts]) -> Place:
+def _local_region_place(nodes: Sequence[NodeFacts]) -> Place:
     up = sum(node.is_up for node in nodes)
     return Place(
         name=settings.RS3GW_REGION,
@@ -69,7 +80,7 @@ def _nodes_up_text(up: int, nodes: int) -> str:
     return f"{up} of {nodes} nodes up" if nodes > 1 else "1 node" if up else "1 node, down"
 
 
-def _other_region(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
+def _remote_region_place(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
     up, nodes = by_region[region.name].nodes if region.name in by_region else (0, 0)
     kind = "S3 endpoint" if region.kind == RegionKind.S3 else "region"
     counted = _nodes_up_text(up, nodes) if nodes else ""
@@ -83,9 +94,7 @@ def _other_region(region: ReplicationRegion, by_region: Mapping[str, LinkReport]
     )
 
 
-def _routes_of_regions(
-    links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport]
-) -> list[Route]:
+def _region_routes(links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport]) -> list[Route]:
     """Return a route for each pair of regions: the worst link of their nodes."""
     here = settings.RS3GW_REGION
     worst: dict[str, LinkFacts] = {}
@@ -96,19 +105,19 @@ def _routes_of_regions(
         worst[link.destination] = replace(worse, rate_bytes_per_second=rate)
     target = settings.RS3GW_LAG_TARGET_SECONDS
     of_other_regions = [
-        _route(name, replace(facts_of(link), target_seconds=target))
+        _route_from_link(name, replace(link_from_report(link), target_seconds=target))
         for name, report in by_region.items()
         for link in report.links
         if name != here
     ]
-    return [*(_route(here, link) for link in worst.values()), *of_other_regions]
+    return [*(_route_from_link(here, link) for link in worst.values()), *of_other_regions]
 
 
 def _worst_first(link: LinkFacts) -> tuple[int, float]:
     return TONES_WORST_FIRST.index(link.tone), -link.lag_seconds
 
 
-def _map_of_nodes(
+def _node_places_and_routes(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]
 ) -> tuple[list[Place], list[Route]]:
     places = [
@@ -124,27 +133,31 @@ def _map_of_nodes(
         for node in nodes
     ]
     this_node = next((node.node_id for node in nodes if node.is_self), "")
-    return places, [_route(link.node or this_node, link) for link in links if link.kind == "member"]
+    return places, [
+        _route_from_link(link.node or this_node, link) for link in links if link.kind == "member"
+    ]
 
 
-def _route(source: str, link: LinkFacts) -> Route:
+def _route_from_link(source: str, link: LinkFacts) -> Route:
     facts = [str(link.state).lower()]
     if link.waiting:
         size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
-        facts.append(f"{changes(link.waiting)}{size} waiting, the oldest {link.lag_text} old")
+        facts.append(
+            f"{format_change_count(link.waiting)}{size} waiting, the oldest {link.lag_text} old"
+        )
     if link.rate_bytes_per_second:
         facts.append(format_rate(link.rate_bytes_per_second))
     return Route(
         source=source,
         target=link.destination,
         tone=link.tone,
-        text=_label(link),
+        text=_route_label(link),
         title=f"{source} to {link.destination}: {', '.join(facts)}",
         rate_bytes_per_second=link.rate_bytes_per_second,
     )
 
 
-def _label(link: LinkFacts) -> str:
+def _route_label(link: LinkFacts) -> str:
     if link.state in (LinkState.PAUSED, LinkState.HELD):
         return str(link.state).lower()
     if link.waiting:

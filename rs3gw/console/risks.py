@@ -18,8 +18,8 @@ from rs3gw.common import clock, confirmation
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button, open_list, resume_regions
 from rs3gw.console import nodes
-from rs3gw.console.core.headline_and_findings import Finding, changes
-from rs3gw.console.work import Work
+from rs3gw.console.core.headline_and_findings import Finding, format_change_count
+from rs3gw.console.work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
 
@@ -28,20 +28,20 @@ QUOTA_LOW, QUOTA_FULL = 0.8, 0.95
 NAMES_SHOWN = 5
 
 
-def risks(links: Sequence[LinkFacts], jobs: Sequence[Work]) -> list[Finding]:
+def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> list[Finding]:
     stuck = [Finding("warn", job.title, job.problem, [OPEN_WORK]) for job in jobs if job.problem]
     return [
-        *_pauses(links),
-        *_failover(),
-        *_copies(),
-        *_space(),
-        *_certificate(),
-        *_majority(),
+        *_pause_findings(links),
+        *_failover_findings(),
+        *_redundancy_findings(),
+        *_disk_and_quota_findings(),
+        *_certificate_findings(),
+        *_quorum_findings(),
         *stuck,
     ]
 
 
-def unconfirmed() -> Finding | None:
+def unconfirmed_node_finding() -> Finding | None:
     """Return the headline of a restored or copied node, which explains its other findings."""
     mark = confirmation.current_mark()
     if mark is None:
@@ -54,18 +54,19 @@ def unconfirmed() -> Finding | None:
     )
 
 
-def _first_names(names: Sequence[str]) -> str:
+def _abbreviated_list(names: Sequence[str]) -> str:
     more = len(names) - NAMES_SHOWN
     return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
 
 
-def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
+def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     regions_by_pause: dict[Pause, list[str]] = defaultdict(list)
     for name, pause in region_pauses.current_pauses().items():
         regions_by_pause[pause].append(name)
     for pause, names in regions_by_pause.items():
         count = sum(k.waiting for k in links if k.kind == "region" and k.destination in names)
-        headline = f"Replication to {_first_names(names)} is paused: {changes(count)} waiting"
+        backlog = format_change_count(count)
+        headline = f"Replication to {_abbreviated_list(names)} is paused: {backlog} waiting"
         resume, query = resume_regions(*names), f"?regions={'+'.join(names)}"
         edit = Button("Change the pause", "admin:pause", query=query, permission=resume.permission)
         yield Finding("info", headline, f"{pause} No change is lost.", [resume, edit])
@@ -74,10 +75,10 @@ def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         query = "?is_paused__exact=1"
         button = open_list("Open rules", "replication_bucketreplicationconfig", query)
         detail = "Their changes wait until somebody resumes them."
-        yield Finding("info", f"Paused rules: {_first_names(names)}", detail, [button])
+        yield Finding("info", f"Paused rules: {_abbreviated_list(names)}", detail, [button])
 
 
-def _failover() -> Iterator[Finding]:
+def _failover_findings() -> Iterator[Finding]:
     button = Button("Open fail-over", "admin:failover")
     for region, drill in drills.latest().items():
         if drill.state == drills.FAILED:
@@ -92,10 +93,12 @@ def _failover() -> Iterator[Finding]:
             )
         elif held := [one.bucket for one in real if one.current_main == region]:
             detail = f"Their main site is {region}. Reads are still answered here."
-            yield Finding("info", f"Writes are held for {_first_names(held)}", detail, [button])
+            yield Finding(
+                "info", f"Writes are held for {_abbreviated_list(held)}", detail, [button]
+            )
 
 
-def _copies() -> Iterator[Finding]:
+def _redundancy_findings() -> Iterator[Finding]:
     summary = body_health.summary()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
@@ -118,7 +121,7 @@ def _copies() -> Iterator[Finding]:
         yield Finding("warn", headline, detail, [OPEN_WORK])
 
 
-def _majority() -> Iterator[Finding]:
+def _quorum_findings() -> Iterator[Finding]:
     if closed := cluster.closed_because():
         yield Finding("bad", "This node refuses writes", closed, [OPEN_NODES])
     if nodes.majority_tile().tone == "warn":
@@ -130,7 +133,7 @@ def _majority() -> Iterator[Finding]:
         yield Finding(tone, "No further node may fail", detail, [OPEN_NODES])
 
 
-def _space() -> Iterator[Finding]:
+def _disk_and_quota_findings() -> Iterator[Finding]:
     for node in cluster.registered():
         if (disk := nodes.disk_of(node)) and disk.is_nearly_full:
             headline = f"The disk of {node.node_id} is {disk.used_percent} % full"
@@ -147,9 +150,9 @@ def _space() -> Iterator[Finding]:
             )
 
 
-def _certificate() -> Iterator[Finding]:
-    ends_at = measuring.https_certificate_end()
-    if 0 < ends_at < clock.now() + measuring.CERTIFICATE_SECONDS:
+def _certificate_findings() -> Iterator[Finding]:
+    ends_at = measuring.https_certificate_expiry()
+    if 0 < ends_at < clock.now() + measuring.CERTIFICATE_WARNING_SECONDS:
         day = clock.from_ms(int(ends_at * 1000))
         detail = (
             f"Clients will reject the certificate after {day:%d %B %Y}. Replace "

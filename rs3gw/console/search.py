@@ -10,7 +10,7 @@ from rs3gw.console import navigation
 
 
 @page("search/", "search")
-def show(request: HttpRequest) -> HttpResponse:
+def search_page(request: HttpRequest) -> HttpResponse:
     text = request.GET.get("q", "")
     context = {
         "title": "Search",
@@ -23,12 +23,12 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 @finder("Pages", icon="overview", rank=0)
-def pages(text: str) -> Iterator[Hit]:
+def find_pages(text: str) -> Iterator[Hit]:
     """Find pages by name, and the lists of inner workings by their description too."""
     wanted = text.casefold()
-    for section in navigation.sections():
+    for section in navigation.all_sections():
         if wanted in section.label.casefold() and (url := navigation.url_of(section.page)):
             yield Hit(title=section.label, url=url, right=section.permission)
-    for each in (each for lists in navigation.INNER_LISTS.values() for each in lists):
+    for each in (each for lists in navigation.INTERNAL_LISTS.values() for each in lists):
         if len(wanted) > 2 and wanted in f"{each.label}\n{each.meaning}".casefold():
             yield Hit(title=each.label, url=navigation.url_of(each.page), note=each.meaning)

@@ -15,7 +15,7 @@ from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
 from rs3gw.people.core.roles import CONFIRM_NODE
-from rs3gw.people.login import AdminLoginView, sign_on
+from rs3gw.people.login import AdminLoginView, sso_provider
 
 
 def node_name() -> str:
@@ -25,7 +25,7 @@ def node_name() -> str:
         return ""
 
 
-def _unconfirmed(request: HttpRequest) -> dict[str, object] | None:
+def _unconfirmed_banner(request: HttpRequest) -> dict[str, object] | None:
     """Return the contents of the banner of a restored or copied node."""
     mark = confirmation.current_mark()
     if mark is None:
@@ -46,12 +46,14 @@ class Rs3gwAdminSite(admin.AdminSite):
         sections = []
         if context["has_permission"]:
             has_perm: Any = request.user.has_perm
-            sections = navigation.groups(request.path, navigation.open_decisions(), has_perm)
+            sections = navigation.sidebar_groups(
+                request.path, navigation.pending_decision_counts(), has_perm
+            )
         context.update(
             node_name=node_name(),
             region_name=settings.RS3GW_REGION,
             release=settings.RS3GW_VERSION,
-            unconfirmed=_unconfirmed(request) if context["has_permission"] else None,
+            unconfirmed=_unconfirmed_banner(request) if context["has_permission"] else None,
             navigation=sections,
             section=next((i for group in sections for i in group.items if i.is_current), None),
         )
@@ -60,7 +62,7 @@ class Rs3gwAdminSite(admin.AdminSite):
     def index(  # type: ignore[override]
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        return overview.show(request)
+        return overview.overview_page(request)
 
     def login(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
@@ -73,7 +75,7 @@ class Rs3gwAdminSite(admin.AdminSite):
             "subtitle": None,
             "app_path": request.get_full_path(),
             "username": request.user.get_username(),
-            "sign_on": sign_on(),
+            "sign_on": sso_provider(),
             **(extra_context or {}),
         }
         request.current_app = self.name

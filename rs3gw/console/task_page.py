@@ -21,10 +21,10 @@ TONES: dict[str, str] = {
 
 @page("tasks/", "tasks")
 @permission_required("cluster.view_node", raise_exception=True)
-def show(request: HttpRequest) -> HttpResponse:
+def tasks_page(request: HttpRequest) -> HttpResponse:
     node_id = request.GET.get("node") or identity.load().node_id
     try:
-        tasks, problem = task_list.of_node(node_id), ""
+        tasks, problem = task_list.tasks_of_node(node_id), ""
     except Rs3gwError as error:
         tasks, problem = [], error.message
     context = {
@@ -34,12 +34,12 @@ def show(request: HttpRequest) -> HttpResponse:
         "problem": problem,
         "is_worker_stopped": task_states.is_scheduler_stopped(tasks),
         "rows": [
-            (task, TONES.get(task.state, "off"), _interval(task.interval_seconds))
+            (task, TONES.get(task.state, "off"), _interval_text(task.interval_seconds))
             for task in sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)
         ],
     }
     return respond(request, "console/tasks.html", context, live=("tasks",))
 
 
-def _interval(seconds: float | None) -> str:
+def _interval_text(seconds: float | None) -> str:
     return exact_duration(seconds) if seconds else "on demand"

@@ -9,8 +9,8 @@ from replication.core.link_figures import LinkStats
 from replication.log.status.link_samples import History
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.charts import Spark, spark
-from rs3gw.console.core.headline_and_findings import Signals
+from rs3gw.console.core.charts import Sparkline, sparkline
+from rs3gw.console.core.headline_and_findings import ProblemSignals
 from rs3gw.monitoring.core.state_facts import LinkFacts
 
 
@@ -23,12 +23,14 @@ class Tile:
     detail: str
     note: str = ""
     tone: str = "off"
-    spark: Spark | None = None
+    spark: Sparkline | None = None
 
 
-def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: History) -> list[Tile]:
-    def last_hour(read: Callable[[LinkStats], float]) -> Spark:
-        return spark([None if figures is None else read(figures) for figures in history.whole])
+def overview_tiles(
+    links: Sequence[LinkFacts], signals: ProblemSignals, history: History
+) -> list[Tile]:
+    def last_hour(read: Callable[[LinkStats], float]) -> Sparkline:
+        return sparkline([None if figures is None else read(figures) for figures in history.whole])
 
     rate = sum(link.rate_bytes_per_second for link in links)
     busy = sum(link.rate_bytes_per_second > 0 for link in links)
@@ -39,7 +41,7 @@ def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Histor
         age_seconds = (clock.utcnow() - signals.conflicts_since).total_seconds()
         oldest = f"oldest {format_duration(max(0.0, age_seconds))} old"
     return [
-        _lag(links, last_hour(lambda figures: figures.lag_seconds or 0.0)),
+        _lag_tile(links, last_hour(lambda figures: figures.lag_seconds or 0.0)),
         Tile(
             label="Waiting to copy",
             value=f"{waiting:,}",
@@ -57,12 +59,12 @@ def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Histor
             value=f"{signals.conflicts:,}",
             detail=oldest,
             tone="warn" if signals.conflicts else "off",
-            spark=spark(history.conflicts),
+            spark=sparkline(history.conflicts),
         ),
     ]
 
 
-def _lag(links: Sequence[LinkFacts], line: Spark) -> Tile:
+def _lag_tile(links: Sequence[LinkFacts], line: Sparkline) -> Tile:
     slowest = max(links, key=lambda link: link.lag_seconds, default=None)
     target = slowest.target_seconds if slowest else settings.RS3GW_LAG_TARGET_SECONDS
     value, tone, detail = "–", "off", "nothing waits" if links else "no links yet"

@@ -10,14 +10,14 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 _SPACE = " "
-_SIGNS = {" ": "·", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
+_REPLACEMENTS = {" ": "·", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
 _DIRECTION_MARKS = frozenset(
     "\u061c\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
 )
-_HIDDEN_KINDS = frozenset({"Cc", "Cs", "Zl", "Zp"})
+_HIDDEN_CATEGORIES = frozenset({"Cc", "Cs", "Zl", "Zp"})
 
 
-def shown(text: str) -> SafeString:
+def mark_invisible_characters(text: str) -> SafeString:
     """Return HTML that shows a text unambiguously, and isolates its direction."""
     last = len(text) - 1
     hidden = [
@@ -29,7 +29,7 @@ def shown(text: str) -> SafeString:
     for is_hidden, group in groupby(zip(text, hidden, strict=True), key=lambda pair: pair[1]):
         characters = [character for character, _ in group]
         if is_hidden:
-            pieces += [(_mark(character),) for character in characters]
+            pieces += [(_character_markup(character),) for character in characters]
         else:
             pieces.append(("".join(characters),))
     return format_html("<bdi>{}</bdi>", format_html_join("", "{}", pieces))
@@ -41,14 +41,16 @@ def _is_hidden(character: str) -> bool:
     kind = unicodedata.category(character)
     return (
         character in _DIRECTION_MARKS
-        or kind in _HIDDEN_KINDS
+        or kind in _HIDDEN_CATEGORIES
         or kind == "Zs"
         or character == "\ufeff"
     )
 
 
-def _mark(character: str) -> SafeString:
+def _character_markup(character: str) -> SafeString:
     code = f"U+{ord(character):04X}"
     name = unicodedata.name(character, "")
     title = f"{code} {name}".strip()
-    return format_html('<mark class="odd" title="{}">{}</mark>', title, _SIGNS.get(character, code))
+    return format_html(
+        '<mark class="odd" title="{}">{}</mark>', title, _REPLACEMENTS.get(character, code)
+    )

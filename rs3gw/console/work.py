@@ -31,7 +31,7 @@ from rs3gw.common.web.undo import Undo, show_success
 ENDED_MAX = 10
 OPEN_MAX = 200
 # The success message of each action, and the action that undoes it.
-RESULTS = {
+ACTION_MESSAGES = {
     "pause": ("Paused: {}.", "resume"),
     "resume": ("Resumed: {}.", "pause"),
     "finish": ("Copying the last differences: {}.", ""),
@@ -64,7 +64,7 @@ ACTIONS = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Work:
+class JobSummary:
     """A long-running job.
 
     Attributes:
@@ -157,8 +157,8 @@ class NotPermitted(Rs3gwError):
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
-    """A kind of job: its table, the fields of `Work` for a row, and a function for each action."""
+class JobType:
+    """A type of job: its table, the `JobSummary` fields of a row, and a function per action."""
 
     model: type[Model]
     permission: str
@@ -167,7 +167,7 @@ class Kind:
     open_states: Iterable[str] = OPEN_STATES
 
 
-def _job(job: CopyJob | HealingJob | Comparison) -> dict[str, Any]:
+def _common_job_fields(job: CopyJob | HealingJob | Comparison) -> dict[str, Any]:
     state = WorkState(job.state)
     return {
         "title": str(job),
@@ -181,11 +181,16 @@ def _job(job: CopyJob | HealingJob | Comparison) -> dict[str, Any]:
     }
 
 
-def _copy(job: CopyJob) -> dict[str, Any]:
+def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
     done, total, unit = job.done_bytes, job.total_bytes, "bytes"
     if job.total_objects and not total:
         done, total, unit = job.done_objects, job.total_objects, "objects"
-    fields = _job(job) | {"done": done, "total": total, "unit": unit, "failures": job.left}
+    fields = _common_job_fields(job) | {
+        "done": done,
+        "total": total,
+        "unit": unit,
+        "failures": job.left,
+    }
     # An import that has copied everything waits until somebody finishes it.
     if advice := import_jobs.operator_advice(job):
         actions = ("finish", *fields["actions"])
@@ -193,8 +198,8 @@ def _copy(job: CopyJob) -> dict[str, Any]:
     return fields | {"rate_per_second": done / job.worked_seconds if job.worked_seconds else 0.0}
 
 
-def _healing(job: HealingJob) -> dict[str, Any]:
-    return _job(job) | {
+def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
+    return _common_job_fields(job) | {
         "title": job.get_kind_display(),
         "done": job.done_bytes,
         "total": job.total_bytes,
@@ -203,8 +208,8 @@ def _healing(job: HealingJob) -> dict[str, Any]:
     }
 
 
-def _comparison(job: Comparison) -> dict[str, Any]:
-    return _job(job) | {
+def _comparison_fields(job: Comparison) -> dict[str, Any]:
+    return _common_job_fields(job) | {
         "done": job.done,
         "total": job.total,
         "unit": "buckets",
@@ -213,7 +218,7 @@ def _comparison(job: Comparison) -> dict[str, Any]:
     }
 
 
-def _leave(run: LeaveRun) -> dict[str, Any]:
+def _leave_fields(run: LeaveRun) -> dict[str, Any]:
     rate = run.rate_per_second
     return {
         "title": f"This node leaves the cluster: {run.step}" if run.step else "This node leaves",
@@ -231,26 +236,33 @@ def _leave(run: LeaveRun) -> dict[str, Any]:
     }
 
 
-STEER = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
-KINDS = {
-    "leave": Kind(
+COMMON_ACTIONS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
+JOB_TYPES = {
+    "leave": JobType(
         LeaveRun,
         "cluster.change_node",
-        _leave,
+        _leave_fields,
         {"cancel": lambda run, author: leaving.cancel_leave()},
         open_states=("waiting", "running"),
     ),
-    "copy": Kind(
-        CopyJob, "replication.change_copyjob", _copy, {**STEER, "finish": import_jobs.finish}
+    "copy": JobType(
+        CopyJob,
+        "replication.change_copyjob",
+        _copy_job_fields,
+        {**COMMON_ACTIONS, "finish": import_jobs.finish},
     ),
-    "healing": Kind(HealingJob, "replication.change_healingjob", _healing, STEER),
-    "comparison": Kind(Comparison, "replication.change_comparison", _comparison, STEER),
+    "healing": JobType(
+        HealingJob, "replication.change_healingjob", _healing_job_fields, COMMON_ACTIONS
+    ),
+    "comparison": JobType(
+        Comparison, "replication.change_comparison", _comparison_fields, COMMON_ACTIONS
+    ),
 }
 
 
-def _work_of(kind_name: str, row: Model) -> Work:
-    kind = KINDS[kind_name]
-    return Work(
+def _summarize_job(kind_name: str, row: Model) -> JobSummary:
+    kind = JOB_TYPES[kind_name]
+    return JobSummary(
         work_id=f"{kind_name}-{row.pk}",
         pk=row.pk,
         page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
@@ -259,30 +271,32 @@ def _work_of(kind_name: str, row: Model) -> Work:
     )
 
 
-def open_jobs() -> list[Work]:
+def open_jobs() -> list[JobSummary]:
     """Return open jobs, running ones first, with one query for each kind."""
     jobs = [
-        _work_of(name, row)
-        for name, kind in KINDS.items()
+        _summarize_job(name, row)
+        for name, kind in JOB_TYPES.items()
         for row in kind.model._base_manager.filter(state__in=kind.open_states)[:OPEN_MAX]
     ]
     return sorted(jobs, key=lambda job: job.state is not WorkState.RUNNING)
 
 
-def ended_jobs() -> list[Work]:
+def ended_jobs() -> list[JobSummary]:
     """Return the jobs that ended last, the newest first."""
     jobs = []
-    for name, kind in KINDS.items():
+    for name, kind in JOB_TYPES.items():
         rows = kind.model._base_manager.exclude(state__in=kind.open_states).order_by("-pk")
-        jobs += [_work_of(name, row) for row in rows[:ENDED_MAX]]
+        jobs += [_summarize_job(name, row) for row in rows[:ENDED_MAX]]
     dated = [job for job in jobs if job.ended_at is not None]
     return sorted(dated, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX]
 
 
-def steer(work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser) -> Work:
+def apply_job_action(
+    work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser
+) -> JobSummary:
     """Run an action on a job, and return the job's new state."""
     name, _, pk = work_id.rpartition("-")
-    kind = KINDS.get(name)
+    kind = JOB_TYPES.get(name)
     row: Model | None = None
     if kind is not None and pk.isdecimal() and len(pk) < 19:
         row = kind.model._base_manager.filter(pk=int(pk)).first()
@@ -292,27 +306,27 @@ def steer(work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser) 
         raise NotPermitted
     kind.actions[action](row, author=user.get_username())
     row.refresh_from_db()
-    return _work_of(name, row)
+    return _summarize_job(name, row)
 
 
 @page("work/", "work")
-def show(request: HttpRequest) -> HttpResponse:
+def work_page(request: HttpRequest) -> HttpResponse:
     context = {"title": "Running work", "under_way": open_jobs(), "ended": ended_jobs()}
     return respond(request, "console/work.html", context, live=("under_way", "ended"))
 
 
 @page("work/<str:action>/", "work-action")
 @require_POST
-def run_action(request: HttpRequest, action: str) -> HttpResponse:
+def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
     work_id = request.POST.get("work", "")
     try:
-        changed = steer(work_id, action, user=request.user)
+        changed = apply_job_action(work_id, action, user=request.user)
     except NotPermitted:
         raise PermissionDenied from None
     except Rs3gwError as error:
         messages.error(request, error.message)
         return redirect_back(request, "admin:work")
-    success, undo_action = RESULTS[action]
+    success, undo_action = ACTION_MESSAGES[action]
     undo = Undo(reverse("admin:work-action", args=[undo_action or action]), "work", work_id)
     show_success(request, success.format(changed.title), undo if undo_action else None)
     return redirect_back(request, "admin:work")

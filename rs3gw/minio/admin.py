@@ -16,7 +16,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import RateField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.minio import services
-from rs3gw.minio.import_request import FIELDS, Order
+from rs3gw.minio.import_request import FIELDS, ImportRequest
 from rs3gw.people.core.roles import ADMIN_ONLY
 
 PURPOSE = "minio-order"
@@ -33,7 +33,7 @@ def _text_field(name: str, **options: Any) -> forms.CharField:
     return forms.CharField(max_length=rest.max_length, initial=initial, **options)
 
 
-class OrderForm(forms.Form):
+class ImportForm(forms.Form):
     endpoint = _text_field(
         "endpoint",
         label="MinIO's address",
@@ -86,15 +86,15 @@ class OrderForm(forms.Form):
 
 
 @page("move-from-minio/", "minio")
-def move(request: HttpRequest) -> HttpResponse:
+def migration_page(request: HttpRequest) -> HttpResponse:
     may_import = request.user.has_perm(ADMIN_ONLY)
     if request.method == "POST" and not may_import:
         raise PermissionDenied
-    form, report = OrderForm(request), None
+    form, report = ImportForm(request), None
     if form.is_valid():
-        spec = Order(**form.cleaned_data, author=request.user.get_username())
+        spec = ImportRequest(**form.cleaned_data, author=request.user.get_username())
         try:
-            report = services.run(spec, is_dry_run="import" not in request.POST)
+            report = services.run_import(spec, is_dry_run="import" not in request.POST)
         except Rs3gwError as error:
             form.add_error(None, error.message)
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT).order_by("bucket")

@@ -8,7 +8,7 @@ from rs3gw.common.rest.api_operations import Data, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
 from rs3gw.minio import services
 from rs3gw.minio.import_report import Item, Report
-from rs3gw.minio.import_request import MinioOrderSerializer, Order
+from rs3gw.minio.import_request import ImportRequest, MinioOrderSerializer
 
 serializer_of(Item, "MinioItem")
 ReportSerializer = serializer_of(Report, "MinioReport")
@@ -20,7 +20,7 @@ class PlanView(APIView):
     @operation("minio_plan", body=MinioOrderSerializer, answer=ReportSerializer)
     def post(self, request: Request, data: Data) -> Report:
         """Show what an import from MinIO would create and what does not fit; change nothing."""
-        return services.run(Order(**data), is_dry_run=True)
+        return services.run_import(ImportRequest(**data), is_dry_run=True)
 
 
 class ImportView(APIView):
@@ -29,7 +29,9 @@ class ImportView(APIView):
     @operation("minio_import", body=MinioOrderSerializer, answer=ReportSerializer)
     def post(self, request: Request, data: Data) -> Report:
         """Create MinIO's buckets, users, groups and policies, and start to copy its objects."""
-        return services.run(Order(**data, author=request.user.get_username()), is_dry_run=False)
+        return services.run_import(
+            ImportRequest(**data, author=request.user.get_username()), is_dry_run=False
+        )
 
 
 urlpatterns = [

@@ -10,7 +10,7 @@ from replication.regions.importing.core.import_plan import Options
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.setting_conversion import SETTINGS, UNUSED_FILE, Converter
 from rs3gw.minio.import_report import Report, Result, Skipped
-from rs3gw.minio.import_request import Order
+from rs3gw.minio.import_request import ImportRequest
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
@@ -20,7 +20,7 @@ Files = Mapping[str, bytes]
 
 
 def import_buckets(
-    spec: Order,
+    spec: ImportRequest,
     report: Report,
     exported: Mapping[str, Files],
     listed: Collection[str],
@@ -33,7 +33,7 @@ def import_buckets(
             if name not in listed:
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
             bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
-            _check(spec, name, bucket, job)
+            _check_importable(spec, name, bucket, job)
             if bucket is not None:
                 item.result = Result.EXISTS
             elif not report.is_dry_run:
@@ -49,10 +49,10 @@ def import_buckets(
                 job is None or job.state == JobState.CANCELLED or import_jobs.operator_advice(job)
             )
             if is_due and not report.is_dry_run:
-                _start(spec, name)
+                _start_import_job(spec, name)
 
 
-def _earlier_job(spec: Order, name: str) -> CopyJob | None:
+def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
     if job is None or (job.region == spec.name and job.options.get("is_exact")):
         return job
@@ -61,7 +61,9 @@ def _earlier_job(spec: Order, name: str) -> CopyJob | None:
     return None
 
 
-def _check(spec: Order, name: str, bucket: Bucket | None, job: CopyJob | None) -> None:
+def _check_importable(
+    spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
+) -> None:
     rename = "Import it under another name with `rs3gw import_bucket`."
     if bucket is None:
         if problem := check_new_bucket_name(name):
@@ -73,7 +75,7 @@ def _check(spec: Order, name: str, bucket: Bucket | None, job: CopyJob | None) -
 
 
 def _import_setting(
-    spec: Order,
+    spec: ImportRequest,
     report: Report,
     name: str,
     setting: str,
@@ -99,7 +101,7 @@ def _import_setting(
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 
-def _start(spec: Order, name: str) -> None:
+def _start_import_job(spec: ImportRequest, name: str) -> None:
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     import_jobs.start(

@@ -14,14 +14,14 @@ from rs3gw.common import clock
 from rs3gw.minio.core.exports import Iam, Key, Principal
 from rs3gw.minio.core.policy_conversion import convert
 from rs3gw.minio.import_report import Item, Report, Result, Skipped
-from rs3gw.minio.import_request import Order
+from rs3gw.minio.import_request import ImportRequest
 from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.s3.accounts.core import checks
 
 
 @dataclass(frozen=True, slots=True)
 class IdentityImport:
-    spec: Order
+    spec: ImportRequest
     report: Report
     iam: Iam
 
@@ -33,12 +33,16 @@ class IdentityImport:
         named = report.usable("policy")
         for name, group in sorted(iam.groups.items()):
             with report.item("group", prefix + name) as item:
-                self._import_group(item, group, self._needed("policy", group.policies, named))
+                self._import_group(
+                    item, group, self._require_imported("policy", group.policies, named)
+                )
         groups = report.usable("group")
         for name, user in sorted(iam.users.items()):
             with report.item("user", name) as item:
-                attached = self._needed("policy", user.policies, named)
-                self._user(item, user, attached, self._needed("group", user.groups, groups))
+                attached = self._require_imported("policy", user.policies, named)
+                self._import_user(
+                    item, user, attached, self._require_imported("group", user.groups, groups)
+                )
         owners = {name: name for name in report.usable("user")}
         for name in iam.external:
             with report.item("login", name):
@@ -53,7 +57,7 @@ class IdentityImport:
                     raise Skipped(f"Its user {key.user} is not imported.")
                 self._import_key(item, key, owners[key.user])
 
-    def _needed(self, kind: str, names: Iterable[str], usable: set[str]) -> list[str]:
+    def _require_imported(self, kind: str, names: Iterable[str], usable: set[str]) -> list[str]:
         wanted = sorted(self.spec.prefix + name for name in names)
         if missing := set(wanted) - usable:
             raise Skipped(f"It needs the {kind} {min(missing)}, which is skipped.")
@@ -88,7 +92,9 @@ class IdentityImport:
         if self._must_create(item, groups_and_policies.GROUP_SCOPE, **values):
             groups_and_policies.put_group(item.name, **values, author=self.spec.author)
 
-    def _user(self, item: Item, user: Principal, attached: list[str], groups: list[str]) -> None:
+    def _import_user(
+        self, item: Item, user: Principal, attached: list[str], groups: list[str]
+    ) -> None:
         name, account, author = item.name, self.spec.name, self.spec.author
         users.raise_if_problem(checks.user_id_problem(name))
         if name in (account, checks.ROOT):

@@ -12,7 +12,7 @@ _ARCHIVE = "The ZIP file of `mc admin cluster {} export`, in base64."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class ImportRequest:
     """A MinIO and its exports; `bytes_per_second` limits each bucket, 0 for no limit."""
 
     endpoint: str

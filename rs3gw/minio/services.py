@@ -18,14 +18,14 @@ from rs3gw.minio.core.policy_conversion import GENERAL_DIFFERENCES
 from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.minio.identities import IdentityImport
 from rs3gw.minio.import_report import Report, Result
-from rs3gw.minio.import_request import Order
+from rs3gw.minio.import_request import ImportRequest
 from rs3gw.minio.target_import import import_targets
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
 
-def run(spec: Order, *, is_dry_run: bool) -> Report:
+def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     """Create what MinIO has, and start to copy its objects.
 
     Raises:
@@ -66,7 +66,7 @@ def run(spec: Order, *, is_dry_run: bool) -> Report:
         region_writes.save_s3_region(
             name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
-    _import_account(spec, report, _notes_on_rights(config) if iam.keys else [])
+    _import_account(spec, report, _permission_notes(config) if iam.keys else [])
     names = target_names(
         files["notification.xml"] for files in buckets.values() if "notification.xml" in files
     )
@@ -77,7 +77,7 @@ def run(spec: Order, *, is_dry_run: bool) -> Report:
     return report
 
 
-def _read_minio(spec: Order, endpoint: str) -> tuple[set[str], ServerConfig | None]:
+def _read_minio(spec: ImportRequest, endpoint: str) -> tuple[set[str], ServerConfig | None]:
     """Return the names of MinIO's buckets, and its configuration if it shows that."""
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
@@ -106,7 +106,7 @@ def _read_minio(spec: Order, endpoint: str) -> tuple[set[str], ServerConfig | No
     return {str(bucket.get("Name")) for bucket in answer["Buckets"]}, config
 
 
-def _notes_on_rights(config: ServerConfig | None) -> list[str]:
+def _permission_notes(config: ServerConfig | None) -> list[str]:
     notes = list(GENERAL_DIFFERENCES)
     if config is None:
         notes.append(
@@ -121,7 +121,7 @@ def _notes_on_rights(config: ServerConfig | None) -> list[str]:
     return notes
 
 
-def _check_account(spec: Order, listed: set[str]) -> None:
+def _check_account(spec: ImportRequest, listed: set[str]) -> None:
     """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
     account = users.find_user(spec.name)
     is_repeated = spec.name in minio_connections()
@@ -134,7 +134,7 @@ def _check_account(spec: Order, listed: set[str]) -> None:
         )
 
 
-def _import_account(spec: Order, report: Report, notes: list[str]) -> None:
+def _import_account(spec: ImportRequest, report: Report, notes: list[str]) -> None:
     is_new = spec.name != ROOT and users.find_user(spec.name) is None
     if is_new and not report.is_dry_run:
         users.create_user(user_id=spec.name, author=spec.author)

@@ -9,34 +9,36 @@ from replication.log import registers
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.server_config import KINDS, ServerConfig
 from rs3gw.minio.import_report import Item, Report, Result, Skipped
-from rs3gw.minio.import_request import Order
+from rs3gw.minio.import_request import ImportRequest
 from rs3gw.notifications import clients, status, targets
 from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.models import NotificationTarget
 
-_OWN_MACHINE = ("localhost", "127.0.0.1", "::1")
+_LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
 _NO_TOKEN = "It sends no token. If its receiver expects MinIO's auth_token, set it on the target."  # noqa: S105
 
 
 def import_targets(
-    spec: Order, report: Report, names: Mapping[MinioTarget, str], config: ServerConfig
+    spec: ImportRequest, report: Report, names: Mapping[MinioTarget, str], config: ServerConfig
 ) -> None:
     for source, name in names.items():
         with report.item("target", name) as item:
             fields = config.target(source.kind, source.target_id, item.notes)
             stored = NotificationTarget.objects.filter(name=name).first()
             if stored is None:
-                changes = _new_target(spec, item, source, fields)
+                changes = _new_target_fields(spec, item, source, fields)
             else:
-                changes = _changes(spec, item, stored, fields or {})
+                changes = _existing_target_changes(spec, item, stored, fields or {})
             if changes:
-                _check(name, (stored.to_fields() if stored else target_settings.DEFAULTS), changes)
+                _validate_target(
+                    name, (stored.to_fields() if stored else target_settings.DEFAULTS), changes
+                )
                 if not report.is_dry_run:
                     targets.save(name, changes, author=spec.author)
 
 
-def _new_target(
-    spec: Order, item: Item, source: MinioTarget, fields: dict[str, Any] | None
+def _new_target_fields(
+    spec: ImportRequest, item: Item, source: MinioTarget, fields: dict[str, Any] | None
 ) -> dict[str, Any]:
     if registers.hlc_of(targets.SCOPE, item.name):
         raise Skipped("It was deleted here.")
@@ -50,22 +52,25 @@ def _new_target(
             "MinIO does not show its address and token. Add the target with this name and MinIO's "
             "auth_token, and import again."
         )
-    if urlsplit(fields["endpoint"]).hostname in _OWN_MACHINE:
+    if urlsplit(fields["endpoint"]).hostname in _LOOPBACK_HOSTS:
         item.notes.append("Its address is a loopback address, so each node sends to itself.")
     if source.kind == "webhook" and not fields["token"]:
         item.notes.append(_NO_TOKEN)
     return fields | {"accounts": [spec.name]}
 
 
-def _changes(
-    spec: Order, item: Item, stored: NotificationTarget, fields: Mapping[str, Any]
+def _existing_target_changes(
+    spec: ImportRequest, item: Item, stored: NotificationTarget, fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return MinIO's format and token for a target that exists, if no bucket uses it yet."""
     if not stored.allows(spec.name):
         raise Skipped(f"It exists here. Let the account {spec.name} use it, and import again.")
     item.result = Result.EXISTS
     changes: dict[str, Any] = {}
-    kind, is_unused = target_settings.kind_of(stored.endpoint), not status.of(stored).buckets
+    kind, is_unused = (
+        target_settings.kind_of(stored.endpoint),
+        not status.target_status(stored).buckets,
+    )
     if stored.message_format == target_settings.S3 and is_unused:
         is_list = kind == "redis" and fields.get("message_format") == target_settings.MINIO_ACCESS
         changes["message_format"] = (
@@ -92,11 +97,11 @@ def _host_of(target: NotificationTarget) -> str:
     return urlsplit(target.endpoint).hostname or ""
 
 
-def _check(name: str, before: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
+def _validate_target(name: str, before: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
     """Raise the errors of saving a target, so that the dry run shows them."""
-    if older := cluster.nodes_without(targets.FORMATS):
+    if older := cluster.nodes_without(targets.FORMATS_FEATURE):
         raise Skipped(f"Upgrade {', '.join(older)} first: it cannot send MinIO's format.")
-    fields = target_settings.checked(
+    fields = target_settings.validate_settings(
         name, {field: changes.get(field, before[field]) for field in before}
     )
     kind = target_settings.kind_of(fields["endpoint"])

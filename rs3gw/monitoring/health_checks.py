@@ -15,14 +15,14 @@ from rs3gw.common.identity import IdentityError
 
 @never_cache
 @require_safe
-def live(request: HttpRequest) -> HttpResponse:
+def liveness(request: HttpRequest) -> HttpResponse:
     """Return 200 while this process answers."""
     return HttpResponse("ok", content_type="text/plain")
 
 
 @never_cache
 @require_safe
-def ready(request: HttpRequest) -> HttpResponse:
+def readiness(request: HttpRequest) -> HttpResponse:
     """Return 200 while this node accepts clients, else 503 and the reason."""
     reason = why_not_ready()
     status = 503 if reason else 200

@@ -24,7 +24,7 @@ NODE_TONES = {
 
 
 # A failing link is still tried until its circuit breaker opens.
-STILL_TRIED = failures.BlockedLink(why="it does not answer", blocked="")
+NOT_BLOCKED = failures.BlockedLink(why="it does not answer", blocked="")
 
 
 def link_facts(
@@ -38,7 +38,7 @@ def link_facts(
     ordered = sorted(statuses, key=link_of)
     blocked, paused = failures.blocked_links(), region_pauses.current_pauses()
     links = [
-        _link(*key, list(group), blocked.get(key, STILL_TRIED))
+        _link_from_lanes(*key, list(group), blocked.get(key, NOT_BLOCKED))
         for key, group in groupby(ordered, key=link_of)
     ]
     return [
@@ -49,7 +49,7 @@ def link_facts(
     ]
 
 
-def _link(
+def _link_from_lanes(
     kind: str, destination: str, group: list[replication.LaneStatus], cause: failures.BlockedLink
 ) -> LinkFacts:
     sums = replication.summarise(group)
@@ -80,14 +80,14 @@ def reported_links(reports: Sequence[LinkReport], nodes: Sequence[NodeFacts]) ->
     """Return the links of this region's other nodes, as those nodes reported them."""
     urls = {node.node_id: node.admin_url for node in nodes if not node.is_self and node.is_up}
     return [
-        replace(facts_of(reported), node=report.name, node_url=urls[report.name])
+        replace(link_from_report(reported), node=report.name, node_url=urls[report.name])
         for report in reports
         if report.kind == "member" and report.name in urls
         for reported in report.links
     ]
 
 
-def facts_of(reported: ReportedLink) -> LinkFacts:
+def link_from_report(reported: ReportedLink) -> LinkFacts:
     """Return a link that another node or region reported."""
     is_stuck = reported.way in (LinkStatus.HELD, LinkStatus.FAILS)
     return LinkFacts(
@@ -108,11 +108,11 @@ def facts_of(reported: ReportedLink) -> LinkFacts:
 
 def node_facts(members: Sequence[NodeInfo], *, evicted: Collection[str] = ()) -> list[NodeFacts]:
     """Return the state of each node of this region, this one first."""
-    nodes = [_node(node, is_evicted=node.node_id in evicted) for node in members]
+    nodes = [_facts_from_node(node, is_evicted=node.node_id in evicted) for node in members]
     return sorted(nodes, key=lambda node: (not node.is_self, node.node_id))
 
 
-def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
+def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
     state, tone = node.state_label.capitalize(), NODE_TONES[node.shown_state]
     if node.liveness == Liveness.SUSPECT:
         state, tone = f"{state}, not seen recently", "warn"

@@ -44,4 +44,6 @@ class MetricsView(APIView):
         return super().perform_content_negotiation(request, force=True)
 
     def get(self, request: Request) -> HttpResponse:
-        return HttpResponse(prometheus_metrics.page(), content_type=prometheus_metrics.CONTENT_TYPE)
+        return HttpResponse(
+            prometheus_metrics.render_metrics(), content_type=prometheus_metrics.CONTENT_TYPE
+        )

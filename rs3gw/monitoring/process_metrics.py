@@ -18,10 +18,10 @@ logger = logging.getLogger(__name__)
 WAIT_SECONDS_MAX = 2.0
 POLL_SECONDS = 0.005
 # Of these the lowest value counts, not the sum.
-NOT_ADDED = ("_created", "_info", "_start_time_seconds", "_max_fds")
+NON_ADDITIVE_SUFFIXES = ("_created", "_info", "_start_time_seconds", "_max_fds")
 
 
-def add_up(families: Iterable[Metric]) -> list[Metric]:
+def sum_metrics(families: Iterable[Metric]) -> list[Metric]:
     totals: dict[str, Metric] = {}
     samples: dict[tuple[str, str, frozenset[tuple[str, str]]], Sample] = {}
     for family in families:
@@ -29,14 +29,14 @@ def add_up(families: Iterable[Metric]) -> list[Metric]:
         for sample in family.samples:
             key = family.name, sample.name, frozenset(sample.labels.items())
             values = [sample.value, samples[key].value] if key in samples else [sample.value]
-            value = min(values) if sample.name.endswith(NOT_ADDED) else sum(values)
+            value = min(values) if sample.name.endswith(NON_ADDITIVE_SUFFIXES) else sum(values)
             samples[key] = sample._replace(value=value)
     for (name, _, _), sample in samples.items():
         totals[name].samples.append(sample)
     return list(totals.values())
 
 
-class Reports:
+class ProcessReports:
     """The last report of each web process. Dead processes' counters stay, so sums never fall."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Reports:
     def add(self, number: int, pid: int, taken_at: float, families: Sequence[Metric]) -> None:
         former_pid, _, former = self._latest.get(number, (pid, 0.0, ()))
         if former_pid != pid:
-            self._of_dead = add_up([*self._of_dead, *(f for f in former if f.type != "gauge")])
+            self._of_dead = sum_metrics([*self._of_dead, *(f for f in former if f.type != "gauge")])
         self._latest[number] = pid, taken_at, families
 
     def count_since(self, moment: float) -> int:
@@ -56,18 +56,18 @@ class Reports:
         return [f for _, _, families in self._latest.values() for f in families] + self._of_dead
 
 
-_reports = shared_state.in_supervisor(__name__, Reports())
-_wakers: list[int] = []
+_reports = shared_state.in_supervisor(__name__, ProcessReports())
+_wakeup_fds: list[int] = []
 
 
-def prepare(process_count: int) -> None:
+def create_wakeup_fds(process_count: int) -> None:
     """Create an eventfd per web process; call it before forking."""
-    _wakers.extend(os.eventfd(0) for _ in range(process_count))
+    _wakeup_fds.extend(os.eventfd(0) for _ in range(process_count))
 
 
 def start_reporting(number: int) -> None:
     def report() -> None:
-        while os.eventfd_read(_wakers[number]):
+        while os.eventfd_read(_wakeup_fds[number]):
             try:
                 _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
             except (shared_state.SupervisorTimeout, OSError):
@@ -78,12 +78,12 @@ def start_reporting(number: int) -> None:
 
 def collect() -> Iterable[Metric]:
     """Return the sums; a process that does not report in time counts with its last report."""
-    if not _wakers:
+    if not _wakeup_fds:
         return REGISTRY.collect()
     asked_at = clock.monotonic()
-    for waker in _wakers:
+    for waker in _wakeup_fds:
         os.eventfd_write(waker, 1)
     deadline = asked_at + WAIT_SECONDS_MAX
-    while _reports.count_since(asked_at) < len(_wakers) and clock.monotonic() < deadline:
+    while _reports.count_since(asked_at) < len(_wakeup_fds) and clock.monotonic() < deadline:
         clock.sleep(POLL_SECONDS)
-    return add_up(_reports.families())
+    return sum_metrics(_reports.families())

@@ -36,23 +36,23 @@ LIVENESS_VALUES = {"alive": 1.0, "suspect": 0.5, "failed": 0.0}
 class NodeCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         statuses = replication.lanes_overview()
-        yield from _cluster()
-        yield from _peers()
-        yield from _replication(replication.summarise(statuses))
-        yield from _links(statuses)
-        yield from _conflicts()
-        yield from _upkeep(statuses)
-        yield from _healing()
-        yield from _storage_classes()
-        yield from _flow()
-        yield from _buckets()
-        yield from _quotas()
+        yield from _cluster_metrics()
+        yield from _peer_metrics()
+        yield from _replication_metrics(replication.summarise(statuses))
+        yield from _link_metrics(statuses)
+        yield from _conflict_metrics()
+        yield from _maintenance_metrics(statuses)
+        yield from _healing_metrics()
+        yield from _storage_class_metrics()
+        yield from _flow_control_metrics()
+        yield from _bucket_metrics()
+        yield from _quota_metrics()
         yield from notifications.metrics()
         yield from task_metrics.collect()
         yield from process_metrics.collect()
 
 
-def page() -> bytes:
+def render_metrics() -> bytes:
     """Return the metrics from the database, then those of the web processes."""
     return generate_latest(NodeCollector())
 
@@ -61,7 +61,7 @@ def _gauge(name: str, text: str, value: float) -> Metric:
     return GaugeMetricFamily(name, text, value=value)
 
 
-def _gauges(name: str, text: str, *labels: str) -> GaugeMetricFamily:
+def _gauge_family(name: str, text: str, *labels: str) -> GaugeMetricFamily:
     """Return a family without values: `add_metric` adds one for each set of labels."""
     return GaugeMetricFamily(name, text, labels=labels)
 
@@ -70,26 +70,26 @@ def _counter(name: str, text: str, value: float) -> Metric:
     return CounterMetricFamily(name, text, value=value)
 
 
-def _counters(name: str, text: str, *labels: str) -> CounterMetricFamily:
+def _counter_family(name: str, text: str, *labels: str) -> CounterMetricFamily:
     return CounterMetricFamily(name, text, labels=labels)
 
 
-def _buckets() -> Iterator[Metric]:
+def _bucket_metrics() -> Iterator[Metric]:
     served = Bucket.objects.filter(state__in=SERVED_STATES).count()
     yield _gauge("rs3gw_buckets", "Buckets that are served.", served)
-    objects = _gauges("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
-    size = _gauges("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
+    objects = _gauge_family("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
+    size = _gauge_family("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
     for usage in largest_buckets(BUCKETS_NAMED_MAX):
         objects.add_metric([usage.bucket.name], usage.object_count)
         size.add_metric([usage.bucket.name], usage.size_bytes)
     yield from (objects, size)
 
 
-def _quotas() -> Iterator[Metric]:
+def _quota_metrics() -> Iterator[Metric]:
     labels = ["kind", "name"]
-    size = _gauges("rs3gw_quota_bytes", "Quota in bytes.", *labels)
-    objects = _gauges("rs3gw_quota_objects", "Quota in objects.", *labels)
-    used = _gauges("rs3gw_quota_used_ratio", "Used part of the quota.", *labels)
+    size = _gauge_family("rs3gw_quota_bytes", "Quota in bytes.", *labels)
+    objects = _gauge_family("rs3gw_quota_objects", "Quota in objects.", *labels)
+    used = _gauge_family("rs3gw_quota_used_ratio", "Used part of the quota.", *labels)
     for usage in quota_usage.all_quotas():
         owner = [usage.kind, usage.name]
         if usage.quota.size_bytes:
@@ -100,12 +100,12 @@ def _quotas() -> Iterator[Metric]:
     yield from (size, objects, used)
 
 
-def _peers() -> Iterator[Metric]:
-    liveness = _gauges("rs3gw_cluster_peer_heard", "1 alive, 0.5 suspect, 0 failed.", "node")
-    reached = _gauges(
+def _peer_metrics() -> Iterator[Metric]:
+    liveness = _gauge_family("rs3gw_cluster_peer_heard", "1 alive, 0.5 suspect, 0 failed.", "node")
+    reached = _gauge_family(
         "rs3gw_cluster_peer_reached", "1 when the last heartbeat was answered.", "node"
     )
-    seconds = _gauges(
+    seconds = _gauge_family(
         "rs3gw_cluster_peer_round_trip_seconds", "Time of the last heartbeat.", "node"
     )
     for row in cluster.peer_views():
@@ -115,7 +115,7 @@ def _peers() -> Iterator[Metric]:
     yield from (liveness, reached, seconds)
 
 
-def _cluster() -> Iterator[Metric]:
+def _cluster_metrics() -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_disk_used_ratio",
         "How full the disk of the data directory is, from 0 to 1.",
@@ -126,7 +126,7 @@ def _cluster() -> Iterator[Metric]:
         "1 while this node was restored or copied and is not confirmed.",
         float(not confirmation.is_confirmed()),
     )
-    nodes = _gauges("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
+    nodes = _gauge_family("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
     for state, count in cluster.node_counts().items():
         nodes.add_metric([state], count)
     yield nodes
@@ -145,7 +145,7 @@ def _cluster() -> Iterator[Metric]:
     )
 
 
-def _replication(stats: replication.ReplicationStats) -> Iterator[Metric]:
+def _replication_metrics(stats: replication.ReplicationStats) -> Iterator[Metric]:
     yield _counter(
         "rs3gw_replication_events", "Events delivered to a node or region.", stats.events_replicated
     )
@@ -177,22 +177,26 @@ def _replication(stats: replication.ReplicationStats) -> Iterator[Metric]:
     )
 
 
-def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
+def _link_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     labels = ["kind", "destination"]
-    pending = _gauges("rs3gw_replication_events_pending", "Events that have not arrived.", *labels)
-    parked = _gauges(
+    pending = _gauge_family(
+        "rs3gw_replication_events_pending", "Events that have not arrived.", *labels
+    )
+    parked = _gauge_family(
         "rs3gw_replication_events_parked", "Parked events that need an operator.", *labels
     )
-    lag = _gauges("rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", *labels)
-    paused = _gauges(
+    lag = _gauge_family(
+        "rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", *labels
+    )
+    paused = _gauge_family(
         "rs3gw_replication_link_paused", "1 when a lane of the link is paused.", *labels
     )
-    rate = _gauges(
+    rate = _gauge_family(
         "rs3gw_replication_link_bytes_per_second",
         "Bytes per second that the link copies now.",
         *labels,
     )
-    throttled = _counters(
+    throttled = _counter_family(
         "rs3gw_replication_throttled_seconds",
         "Time that transfers waited for bandwidth limits.",
         *labels,
@@ -211,12 +215,12 @@ def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield from (pending, parked, lag, paused, rate, throttled)
 
 
-def _failover() -> Iterator[Metric]:
+def _failover_metrics() -> Iterator[Metric]:
     held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
     yield _gauge("rs3gw_buckets_held", "Buckets whose main site is another region.", held.count())
-    failed = _gauges("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
-    rpo = _gauges("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
-    rto = _gauges("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")
+    failed = _gauge_family("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
+    rpo = _gauge_family("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
+    rto = _gauge_family("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")
     for region, drill in drills.latest().items():
         failed.add_metric([region], float(drill.state == drills.FAILED))
         if drill.rpo_seconds is not None and drill.rto_seconds is not None:
@@ -225,7 +229,7 @@ def _failover() -> Iterator[Metric]:
     yield from (failed, rpo, rto)
 
 
-def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
+def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted_nodes())
     )
@@ -239,7 +243,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "Objects in quarantine that wait for a decision.",
         failures.quarantined_count(),
     )
-    yield from _failover()
+    yield from _failover_metrics()
     yield _gauge(
         "rs3gw_held_deletes",
         "Deletes of other regions that wait for a decision.",
@@ -265,15 +269,15 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "1 when records of deletes cannot be cleaned up now.",
         float(bool(failures.tombstone_retention_reason())),
     )
-    removed = _counters("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
+    removed = _counter_family("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
     for kind, total in sorted(failures.removed_counts().items()):
         removed.add_metric([kind], total)
     yield removed
 
 
-def _conflicts() -> Iterator[Metric]:
+def _conflict_metrics() -> Iterator[Metric]:
     counts = replication.conflict_counts() or {DEFAULT_STRATEGY: (0, 0, 0)}
-    detected = _counters("rs3gw_conflicts", "Conflicts detected on this node.", "strategy")
+    detected = _counter_family("rs3gw_conflicts", "Conflicts detected on this node.", "strategy")
     for strategy, (count, _, _) in sorted(counts.items()):
         detected.add_metric([strategy], count)
     yield detected
@@ -288,9 +292,9 @@ def _conflicts() -> Iterator[Metric]:
     yield _counter("rs3gw_conflict_resolver_errors", "Resolvers that failed.", errors)
 
 
-def _flow() -> Iterator[Metric]:
+def _flow_control_metrics() -> Iterator[Metric]:
     text = "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures."
-    states = _gauges("rs3gw_breaker_state", text, "kind", "destination", "traffic")
+    states = _gauge_family("rs3gw_breaker_state", text, "kind", "destination", "traffic")
     for link, state in sorted(failures.breaker_states().items()):
         states.add_metric(list(link), BREAKER_VALUES[state])
     yield states
@@ -305,7 +309,7 @@ def _flow() -> Iterator[Metric]:
     )
 
 
-def _healing() -> Iterator[Metric]:
+def _healing_metrics() -> Iterator[Metric]:
     state = body_health.summary()
     missing = state.missing
     yield _gauge("rs3gw_healing_missing_bodies", "Bodies to be fetched.", missing.bodies)
@@ -339,22 +343,24 @@ def _healing() -> Iterator[Metric]:
         "When the last full scrub ended, 0 before the first.",
         body_health.last_scrub_at(),
     )
-    jobs = _gauges("rs3gw_healing_jobs", "Open jobs.", "kind", "state")
+    jobs = _gauge_family("rs3gw_healing_jobs", "Open jobs.", "kind", "state")
     for kind_and_state, count in body_health.open_job_counts().items():
         jobs.add_metric(kind_and_state, count)
-    bodies = _counters("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
-    size_bytes = _counters("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
+    bodies = _counter_family("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
+    size_bytes = _counter_family("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
     for name, load in body_health.counts().items():
         bodies.add_metric([name], load.bodies)
         size_bytes.add_metric([name], load.size_bytes)
     yield from (jobs, bodies, size_bytes)
 
 
-def _storage_classes() -> Iterator[Metric]:
-    size = _counters(
+def _storage_class_metrics() -> Iterator[Metric]:
+    size = _counter_family(
         "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", "name", "what"
     )
-    failing = _gauges("rs3gw_storage_class_failing", "1 while moving or deleting fails.", "name")
+    failing = _gauge_family(
+        "rs3gw_storage_class_failing", "1 while moving or deleting fails.", "name"
+    )
     for name, tier in {tier.name: tier for tier in StorageClass.objects.reverse()}.items():
         failing.add_metric([name], bool(tier.problem))
         for what in ("moved", "read", "freed"):

@@ -44,7 +44,7 @@ class SiteHealth:
     buckets: list[BucketHealth]
 
 
-def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
+def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
     # It is not notified of a fail-over, so load balancers must not send it writes.
@@ -52,19 +52,19 @@ def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     healths = []
     for bucket in buckets:
         sources = lags[bucket.name]
-        stale = [_why_stale(source) for source in sources if not source.is_fresh]
-        closed = unconfirmed or full or _why_closed(bucket)
+        stale = [_stale_reason(source) for source in sources if not source.is_fresh]
+        closed = unconfirmed or full or _unwritable_reasons(bucket)
         healths.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
     return healths
 
 
-def _why_stale(source: freshness.SourceLag) -> str:
+def _stale_reason(source: freshness.SourceLag) -> str:
     if source.lag_seconds is None:
         return f"{source.region} has not confirmed that everything has arrived."
     return f"The last {source.lag_seconds:.0f} s of changes in {source.region} may be missing."
 
 
-def _why_closed(bucket: Bucket) -> list[str]:
+def _unwritable_reasons(bucket: Bucket) -> list[str]:
     try:
         bucket_consistency.preflight(bucket)
     except WriteRefused as error:
@@ -73,14 +73,16 @@ def _why_closed(bucket: Bucket) -> list[str]:
 
 
 @cached
-def _fulfilled(name: str) -> dict[str, bool] | None:
+def _requirements_met(name: str) -> dict[str, bool] | None:
     """Return which requirements a bucket meets, or all buckets for ""; None if it is not here."""
     bucket = selectors.find_bucket(name)
     if name and bucket is None:
         return None
     buckets = [bucket] if bucket else selectors.list_buckets()
     # A drill blocks writes to its own bucket, which must not move any clients.
-    healths = _health_of([one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)])
+    healths = _bucket_health(
+        [one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)]
+    )
     return {
         "fresh": all(one.is_fresh for one in healths),
         "writable": all(one.is_writable for one in healths),
@@ -89,13 +91,13 @@ def _fulfilled(name: str) -> dict[str, bool] | None:
 
 @never_cache
 @require_safe
-def check(request: HttpRequest, name: str = "") -> HttpResponse:
+def site_health_check(request: HttpRequest, name: str = "") -> HttpResponse:
     """Return 200 or 503. The endpoint is public, so it gives no reasons or numbers."""
     required = {one for text in request.GET.getlist("require") for one in text.split(",")}
     if required - REQUIREMENTS or request.GET.keys() - {"require"}:
         status, text = 400, "Use require=fresh, require=writable or require=fresh,writable."
     else:
-        met = None if why_not_ready() else _fulfilled(name)
+        met = None if why_not_ready() else _requirements_met(name)
         is_ok = met is not None and all(met[one] for one in required)
         status, text = (200, "ok") if is_ok else (503, "unavailable")
     return HttpResponse(
@@ -109,4 +111,4 @@ class SiteHealthView(APIView):
     @operation("cluster_bucket_health", answer=serializer_of(SiteHealth))
     def get(self, request: Request) -> SiteHealth:
         """Return whether each bucket is fresh and writable in this region, and why not."""
-        return SiteHealth(settings.RS3GW_REGION, _health_of(selectors.list_buckets()))
+        return SiteHealth(settings.RS3GW_REGION, _bucket_health(selectors.list_buckets()))

@@ -26,7 +26,7 @@ class TasksUnavailable(Rs3gwError):
     retryable = True
 
 
-def _parse(row: dict[str, Any]) -> TaskStatus:
+def _parse_task_status(row: dict[str, Any]) -> TaskStatus:
     values: dict[str, Any] = {}
     for name, hint in get_type_hints(TaskStatus).items():
         if hint == datetime | None:
@@ -41,18 +41,18 @@ TASKS = Endpoint(
     "/_cluster/tasks",
     request=EMPTY,
     answer=json_of(list[dict[str, Any]]).converted(
-        lambda rows: list(map(_parse, rows)), lambda tasks: list(map(asdict, tasks))
+        lambda rows: list(map(_parse_task_status, rows)), lambda tasks: list(map(asdict, tasks))
     ),
     timeout_seconds=5.0,
 )
 
 
 @serve(TASKS)
-def answer_peer(caller: Caller, request: None) -> list[TaskStatus]:
+def handle_tasks_request(caller: Caller, request: None) -> list[TaskStatus]:
     return task_states.local_statuses()
 
 
-def of_node(node_id: str = "") -> list[TaskStatus]:
+def tasks_of_node(node_id: str = "") -> list[TaskStatus]:
     """Return the tasks of a member; those of this node by default.
 
     Raises:

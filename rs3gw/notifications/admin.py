@@ -9,7 +9,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST, require_safe
 
-from rs3gw.alerts.admin.channels import after_saving
+from rs3gw.alerts.admin.channels import response_after_save
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import page, respond
@@ -17,7 +17,7 @@ from rs3gw.notifications import status, targets
 from rs3gw.notifications.core.target_settings import DEFAULTS, FORMATS, HELP
 from rs3gw.notifications.models import NotificationTarget
 
-CHANGE = "notifications.change_notificationtarget"
+CHANGE_PERMISSION = "notifications.change_notificationtarget"
 STATES = {
     "ok": ("Up to date", "ok"),
     "late": ("Late", "warn"),
@@ -80,15 +80,15 @@ class TargetForm(forms.Form):
 @page("notifications/", "notifications")
 @require_safe
 @permission_required("notifications.view_notificationtarget", raise_exception=True)
-def show(request: HttpRequest) -> HttpResponse:
-    rows = [(one, *STATES[one.state]) for one in status.of_all()]
+def targets_page(request: HttpRequest) -> HttpResponse:
+    rows = [(one, *STATES[one.state]) for one in status.all_target_statuses()]
     context = {"title": "Bucket notifications", "rows": rows}
     return respond(request, "notifications/targets.html", context, live=["targets"])
 
 
 @page("notifications/target/", "notification-target")
-@permission_required(CHANGE, raise_exception=True)
-def edit(request: HttpRequest) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def edit_target(request: HttpRequest) -> HttpResponse:
     try:
         target = targets.get(request.GET["name"]) if "name" in request.GET else None
     except targets.NoSuchTarget as error:
@@ -101,22 +101,22 @@ def edit(request: HttpRequest) -> HttpResponse:
         except Rs3gwError as error:
             form.add_error(getattr(error, "field", None), error.message)
         else:
-            return after_saving(request, name, secret, "admin:notifications")
+            return response_after_save(request, name, secret, "admin:notifications")
     title = f"Target {target}" if target else "New notification target"
-    context = {"title": title, "form": form, "target": target and status.of(target)}
+    context = {"title": title, "form": form, "target": target and status.target_status(target)}
     return respond(request, "notifications/target.html", context)
 
 
 @page("notifications/target/<str:name>/<str:action>/", "notification-target-action")
 @require_POST
-@permission_required(CHANGE, raise_exception=True)
-def act(request: HttpRequest, name: str, action: str) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def target_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
     try:
         if action == "test":
-            targets.test(targets.get(name))
+            targets.send_test(targets.get(name))
             messages.success(request, f"{name} accepted the test.")
         elif action == "skip":
-            targets.skip(targets.get(name))
+            targets.skip_oldest_event(targets.get(name))
             messages.success(request, f"Skipped the oldest event of {name}.")
         elif action == "remove":
             targets.delete(name, author=request.user.get_username())

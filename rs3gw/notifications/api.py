@@ -31,7 +31,7 @@ class SavedNotificationTarget(TargetStatus):
     secret: str
 
 
-class _Names(serializers.ListField):
+class _NameListField(serializers.ListField):
     """A list of names. The command line sends them as one text with commas."""
 
     child = serializers.CharField(max_length=64)
@@ -51,7 +51,7 @@ class NotificationTargetSerializer(serializers.Serializer[Any]):
     message_format = serializers.ChoiceField(list(FORMATS))
     token = serializers.CharField(write_only=True)
     has_token = serializers.BooleanField()
-    accounts = _Names(max_length=1000)
+    accounts = _NameListField(max_length=1000)
     is_enabled = serializers.BooleanField()
     retention_days = serializers.IntegerField()
     queue_limit = serializers.IntegerField()
@@ -69,7 +69,7 @@ class TargetsView(APIView):
     @operation("notification_targets_list", answer=serializer_of(NotificationTargets))
     def get(self, request: Request) -> NotificationTargets:
         """Return all targets of bucket notifications."""
-        return NotificationTargets(status.of_all())
+        return NotificationTargets(status.all_target_statuses())
 
 
 class TargetView(APIView):
@@ -78,7 +78,7 @@ class TargetView(APIView):
     @operation("notification_targets_read", answer=StatusSerializer)
     def get(self, request: Request, name: str) -> TargetStatus:
         """Return a target with its lag."""
-        return status.of(targets.get(name))
+        return status.target_status(targets.get(name))
 
     @operation(
         "notification_targets_save",
@@ -88,7 +88,7 @@ class TargetView(APIView):
     def put(self, request: Request, data: Data, name: str) -> SavedNotificationTarget:
         """Create or change a target on every node of the region."""
         secret = targets.save(name, data, author=request.user.get_username())
-        return SavedNotificationTarget(secret, **asdict(status.of(targets.get(name))))
+        return SavedNotificationTarget(secret, **asdict(status.target_status(targets.get(name))))
 
     @operation("notification_targets_delete", status=204)
     def delete(self, request: Request, name: str) -> None:
@@ -102,7 +102,7 @@ class TestView(APIView):
     @operation("notification_targets_test", status=204)
     def post(self, request: Request, name: str) -> None:
         """Send a test message and wait until the target accepts it."""
-        targets.test(targets.get(name))
+        targets.send_test(targets.get(name))
 
 
 class SkipView(APIView):
@@ -111,7 +111,7 @@ class SkipView(APIView):
     @operation("notification_targets_skip", status=204)
     def post(self, request: Request, name: str) -> None:
         """Give up the oldest event of a failing target."""
-        targets.skip(targets.get(name))
+        targets.skip_oldest_event(targets.get(name))
 
 
 urlpatterns = [

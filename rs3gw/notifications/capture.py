@@ -23,8 +23,8 @@ from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
-from rs3gw.notifications.core.event_filters import Rule, rules_in
-from rs3gw.notifications.core.event_messages import Facts
+from rs3gw.notifications.core.event_filters import Rule, parse_rules
+from rs3gw.notifications.core.event_messages import EventFacts
 from rs3gw.notifications.core.minio_messages import user_metadata
 from rs3gw.notifications.core.target_settings import S3
 from rs3gw.notifications.models import NotificationTarget
@@ -36,8 +36,12 @@ from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 USER_AGENT_CHARS_MAX = 500
-_TARGET = "SELECT accounts, message_format FROM notifications_notificationtarget WHERE name = %s"
-_VERSION = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
+_SELECT_TARGET = (
+    "SELECT accounts, message_format FROM notifications_notificationtarget WHERE name = %s"
+)
+_SELECT_VERSION = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
+)
 _CREATED = {
     "PostObject": "Post",
     "CopyObject": "Copy",
@@ -79,11 +83,11 @@ def caused_by(cause: Callable[[], Cause]) -> Iterator[None]:
         _cause.reset(token)
 
 
-def attach(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
+def attach_notifications(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Queue the notifications of an event, and return the event with them."""
     cause = cause_of(event, _cause.get()())
     name = event_name(event, cause)
-    matches = matching(rules_in(bucket.notification), name, event.key, bucket.owner)
+    matches = matching_rules(parse_rules(bucket.notification), name, event.key, bucket.owner)
     return queue_event(event, bucket, name, cause, matches) if matches else event
 
 
@@ -96,13 +100,13 @@ def cause_of(event: ReplicationEvent, request: Cause) -> Cause:
     )
 
 
-def matching(rules: Iterable[Rule], name: str, key: str, account: str) -> dict[str, Match]:
+def matching_rules(rules: Iterable[Rule], name: str, key: str, account: str) -> dict[str, Match]:
     """Return the rule that sends an event to each target, by the name of the target."""
     matches = {}
     for rule in rules:
         if not rule.matches(name, key, as_minio=True):
             continue
-        row = database.fetch_one(_TARGET, (rule.target,))
+        row = database.fetch_one(_SELECT_TARGET, (rule.target,))
         # The account may have lost the target since it saved the rule.
         if row and NotificationTarget(accounts=json.loads(row[0])).allows(account):
             is_minio = row[1] != S3
@@ -136,7 +140,7 @@ def queue_event(
         etag = entry.etag if entry else ""
     elif event.kind == EventKind.PUT_OBJECT and any(one.is_minio for one in matches.values()):
         entry = entries.entry_from_event(event, bucket)
-    facts = Facts(
+    facts = EventFacts(
         name=name,
         owner=bucket.owner,
         principal=cause.principal,
@@ -154,36 +158,40 @@ def queue_event(
         seq=seq,
     )
     items = {
-        target: queue.append(target, stream, earliest, one.rule_id, _text(facts, one, cause, entry))
+        target: queue.append(
+            target, stream, earliest, one.rule_id, _serialize_facts(facts, one, cause, entry)
+        )
         for target, one in sorted(matches.items())
     }
-    note = {"region": settings.RS3GW_REGION, "targets": {**queued_for(event), **items}}
+    note = {"region": settings.RS3GW_REGION, "targets": {**attached_notifications(event), **items}}
     return replace(event, payload={**event.payload, NOTIFY: note})
 
 
-def queued_for(event: ReplicationEvent) -> Mapping[str, Sequence[Any]]:
+def attached_notifications(event: ReplicationEvent) -> Mapping[str, Sequence[Any]]:
     """Return the notifications that an event carries for this region, by target."""
     note = event.payload.get(NOTIFY)
     # A member of an earlier release passes on what another region has attached.
     return note["targets"] if note and note["region"] == settings.RS3GW_REGION else {}
 
 
-def receive(event: ReplicationEvent) -> None:
+def queue_attached(event: ReplicationEvent) -> None:
     """Queue the notifications that a member has attached to an event."""
-    for target, item in queued_for(event).items():
+    for target, item in attached_notifications(event).items():
         queue.add(target, [queue.Item(*item)])
 
 
-def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id: str) -> None:
+def queue_read_event(
+    bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id: str
+) -> None:
     """Queue the notifications of a read on this node. Their failure does not fail the read."""
     own, now = identity.load(), hlc.pack(clock.now_ms())
-    facts = Facts(
+    facts = EventFacts(
         *(name, bucket.owner, cause.principal, cause.address, bucket.name),
         *(entry.key, entry.version_id, entry.size_bytes, entry.etag),
         *(max(now, entry.hlc + 1), own.actor, request_id, own.node_id),
     )
 
-    rules = rules_in(bucket.notification)
+    rules = parse_rules(bucket.notification)
     with _dropped_lock:
         dropped = _dropped_reads.copy()
         _dropped_reads.clear()
@@ -191,10 +199,12 @@ def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id:
     def change() -> None:
         for target, count in dropped.items():
             queue.count_dropped(target, count, "the database was too busy to queue reads")
-        matches = matching(rules, name, entry.key, bucket.owner)
+        matches = matching_rules(rules, name, entry.key, bucket.owner)
         for target, one in sorted(matches.items()):
-            text = _text(facts, one, cause, entry)
-            queue.append(target, f"{own.actor:016x}{queue.READS}", facts.hlc, one.rule_id, text)
+            text = _serialize_facts(facts, one, cause, entry)
+            queue.append(
+                target, f"{own.actor:016x}{queue.READS_SUFFIX}", facts.hlc, one.rule_id, text
+            )
 
     try:
         if commit.run_soon(change):
@@ -208,14 +218,14 @@ def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id:
 
 def _changed_version(event: ReplicationEvent) -> Entry | None:
     """Return the version whose tags, access list or storage class an event changes."""
-    row = database.fetch_one(_VERSION, (event.payload["of_actor"], event.payload["of_seq"]))
+    row = database.fetch_one(_SELECT_VERSION, (event.payload["of_actor"], event.payload["of_seq"]))
     try:
         return rows.to_entry(row) if row else None
     except EntryDamaged:
         return None
 
 
-def _text(facts: Facts, match: Match, cause: Cause, entry: Entry | None) -> str:
+def _serialize_facts(facts: EventFacts, match: Match, cause: Cause, entry: Entry | None) -> str:
     """Return facts as they are queued. Metadata is large, so only MinIO's format gets it."""
     if match.is_minio:
         facts = facts._replace(

@@ -25,14 +25,14 @@ from rs3gw.notifications.core.target_settings import (
     S3,
     SCHEMES,
     BadTarget,
-    authorization_of,
+    authorization_header,
     path_of,
 )
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 
 TIMEOUT_SECONDS = 10
 KEEP_ALIVE_SECONDS = 1.0
-ANSWER_BYTES_MAX = 65_536
+RESPONSE_BYTES_MAX = 65_536
 Send = Callable[[Message], object]
 
 
@@ -101,7 +101,7 @@ def _as_target_failure() -> Iterator[None]:
         raise TargetFailed(failure_sentence(error)) from None
 
 
-def _webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
+def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
     connection: Any = None
     opened_at = 0.0
 
@@ -121,21 +121,21 @@ def _webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
         headers = webhook.signed_headers(endpoint.secret, message.body)
         headers["X-Rs3gw-Webhook-Id"] = message.message_id
         if endpoint.token:
-            headers["Authorization"] = authorization_of(endpoint.token)
+            headers["Authorization"] = authorization_header(endpoint.token)
         connection.request(
             "POST", "/" + path_of(endpoint.url).removeprefix("/"), message.body, headers
         )
         with connection.getresponse() as response:
             if not 200 <= response.status < 300:
                 raise TargetFailed(f"{endpoint.host} answered with status {response.status}.")
-            if response.will_close or len(response.read(ANSWER_BYTES_MAX)) == ANSWER_BYTES_MAX:
+            if response.will_close or len(response.read(RESPONSE_BYTES_MAX)) == RESPONSE_BYTES_MAX:
                 connection.close()
 
     reconnect()
     return send
 
 
-def _nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
+def _connect_nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
     from nats.aio.client import Client
     from nats.js.errors import NoStreamResponseError
 
@@ -179,7 +179,7 @@ def _nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
     return send
 
 
-def _amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
+def _connect_amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
     import amqp
 
     connection: Any = amqp.Connection(
@@ -195,7 +195,9 @@ def _amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
     stack.callback(connection.collect)
 
     def with_timeout(step: Callable[[], Any]) -> Any:
-        timer = threading.Timer(TIMEOUT_SECONDS + 1, lambda: webhook.hang_up(connection.sock))
+        timer = threading.Timer(
+            TIMEOUT_SECONDS + 1, lambda: webhook.shutdown_socket(connection.sock)
+        )
         timer.start()
         try:
             return step()
@@ -227,7 +229,7 @@ def _amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
     return send
 
 
-def _redis(endpoint: _Endpoint, stack: ExitStack) -> Send:
+def _connect_redis(endpoint: _Endpoint, stack: ExitStack) -> Send:
     import redis
 
     client = redis.Redis.from_url(
@@ -263,4 +265,9 @@ def _redis(endpoint: _Endpoint, stack: ExitStack) -> Send:
     return send_as_minio
 
 
-_CLIENTS = {"webhook": _webhook, "nats": _nats, "amqp": _amqp, "redis": _redis}
+_CLIENTS = {
+    "webhook": _connect_webhook,
+    "nats": _connect_nats,
+    "amqp": _connect_amqp,
+    "redis": _connect_redis,
+}

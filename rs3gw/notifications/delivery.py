@@ -20,8 +20,8 @@ from rs3gw.common import clock, database, hlc, identity, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
 from rs3gw.notifications import clients, queue, queue_sync, recovery
-from rs3gw.notifications.core.event_messages import Facts, Message, event_message
-from rs3gw.notifications.core.holding import Hold
+from rs3gw.notifications.core.event_messages import EventFacts, Message, event_message
+from rs3gw.notifications.core.holding import HoldPeriod
 from rs3gw.notifications.core.minio_messages import minio_message
 from rs3gw.notifications.core.target_settings import S3
 from rs3gw.notifications.models import NotificationTarget
@@ -32,14 +32,14 @@ LEASE_SECONDS = 30.0
 TURN_SECONDS = 30.0
 # If a sender dies, the next one repeats at most what was sent in this time.
 BATCH_SECONDS = 1.0
-REST_SECONDS = 0.1
+IDLE_SLEEP_SECONDS = 0.1
 RETRY_SECONDS_MAX = 30
-_WAITING = (
+_SELECT_PENDING_TARGETS = (
     "SELECT name, next_attempt_at FROM notifications_notificationtarget t "
     "WHERE EXISTS (SELECT 1 FROM notifications_notification n WHERE n.target = t.name)"
 )
 _ANY_SCAN = "SELECT 1 FROM notifications_logscan LIMIT 1"
-TURNS = background_thread(
+DELIVERY = background_thread(
     "rs3gw.notifications.threads.deliver", "Send waiting notifications to their targets."
 )
 RECOVERY = background_thread(
@@ -47,31 +47,33 @@ RECOVERY = background_thread(
 )
 # A thread for each target, so that a slow one delays neither another nor replication.
 _threads = ThreadPoolExecutor(TARGETS_MAX + 1, thread_name_prefix="notify")
-_turns: dict[str, Future[None]] = {}
-_holds: dict[str, Hold] = process_state.resettable({})
+_running: dict[str, Future[None]] = {}
+_holds: dict[str, HoldPeriod] = process_state.resettable({})
 
 
-def wake() -> bool:
+def start_due_deliveries() -> bool:
     """Start delivery to each target that is due; return whether any work is pending."""
-    waiting = database.fetch_all(_WAITING, ())
+    waiting = database.fetch_all(_SELECT_PENDING_TARGETS, ())
     for name, next_attempt_at in waiting:
         # A longer wait means that the clock was set back.
         is_due = not 0 < next_attempt_at - clock.now() <= RETRY_SECONDS_MAX
         if is_due:
-            turn = partial(run_records.run, TURNS, partial(take_turn, name), name)
-            _start(f"sending notifications to {name}", turn)
+            turn = partial(run_records.run, DELIVERY, partial(deliver_to_target, name), name)
+            _start_unless_running(f"sending notifications to {name}", turn)
     if has_scans := database.fetch_one(_ANY_SCAN, ()) is not None:
-        _start("recovering notifications", partial(run_records.run, RECOVERY, recovery.run))
+        _start_unless_running(
+            "recovering notifications", partial(run_records.run, RECOVERY, recovery.run_scans)
+        )
     return bool(waiting) or has_scans
 
 
-def _start(label: str, work: Callable[[], object]) -> None:
+def _start_unless_running(label: str, work: Callable[[], object]) -> None:
     """Run work in a thread, unless it is still running."""
-    if label not in _turns or _turns[label].done():
-        _turns[label] = _threads.submit(_run, label, work)
+    if label not in _running or _running[label].done():
+        _running[label] = _threads.submit(_run_in_thread, label, work)
 
 
-def _run(label: str, work: Callable[[], object]) -> None:
+def _run_in_thread(label: str, work: Callable[[], object]) -> None:
     try:
         work()
     except Exception:
@@ -80,14 +82,14 @@ def _run(label: str, work: Callable[[], object]) -> None:
         database.release_connections()
 
 
-def take_turn(name: str) -> None:
+def deliver_to_target(name: str) -> None:
     """Send to a target for a while, unless another node does."""
     row = NotificationTarget.objects.filter(name=name)
     target = row.first()
     if target is None or cluster.closed_because():
         return
     # A node that was stopped considers the others failed, though they have sent its queued events.
-    region = queue_sync.exchange(name, include_failed=not cluster.is_quorum_available())
+    region = queue_sync.sync_with_members(name, include_failed=not cluster.is_quorum_available())
     queue.trim(target)
     now = clock.now()
     if not target.is_enabled:
@@ -114,8 +116,8 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
     ends_at, send = clock.monotonic() + TURN_SECONDS, None
     with ExitStack() as stack:
         while unchanged.update(sending_until=clock.now() + LEASE_SECONDS):
-            region = queue_sync.exchange(target.name, wait_for_unresponsive=False)
-            sendable = _sendable(target.name, region)
+            region = queue_sync.sync_with_members(target.name, wait_for_unresponsive=False)
+            sendable = _sendable_items(target.name, region)
             is_over = clock.monotonic() > ends_at or stopping.is_stopping()
             must_yield = any(other < identity.load().node_id for other in region.senders)
             if is_over or must_yield or not region.head or not region.is_complete:
@@ -128,19 +130,19 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
                 send = send or stack.enter_context(clients.connect(target))
                 _send_batch(target, ready, send, region)
             elif region.senders or len(sendable) < queue.HEAD_ROWS:
-                clock.sleep(REST_SECONDS)
+                clock.sleep(IDLE_SLEEP_SECONDS)
 
 
-def _sendable(name: str, region: queue_sync.RegionQueue) -> list[queue.Item]:
+def _sendable_items(name: str, region: queue_sync.RegionQueue) -> list[queue.Item]:
     """Return the head of a queue, up to the first event that has to wait for a member."""
-    hold, now = _holds.setdefault(name, Hold()), clock.now()
+    hold, now = _holds.setdefault(name, HoldPeriod()), clock.now()
     is_whole_queue = len(region.head) < queue.HEAD_ROWS
     hold.update(now, is_any_missing=bool(region.missing_on), is_whole_queue=is_whole_queue)
 
     def is_sendable(item: queue.Item) -> bool:
         if item not in region.missing_on:
             return True
-        facts = Facts.from_text(item.facts)
+        facts = EventFacts.from_text(item.facts)
         size_bytes = facts.size_bytes if facts.name.startswith("ObjectCreated") else 0
         return now >= hold.ends_at(hlc.physical_ms(item.hlc) / 1000, size_bytes or 0)
 
@@ -156,12 +158,12 @@ def _send_batch(
     ends_at, sent = clock.monotonic() + BATCH_SECONDS, []
     try:
         for item in items:
-            send(_message(target, item))
+            send(_build_message(target, item))
             sent.append(item)
             if clock.monotonic() > ends_at:
                 return
     finally:
-        queue.finish(target.name, sent)
+        queue.mark_done(target.name, sent)
         if early := [region.missing_on[item] for item in sent if item in region.missing_on]:
             nodes = ", ".join(sorted(set().union(*early)))
             logger.warning("sent %d events to %s before %s had them", len(early), target, nodes)
@@ -169,8 +171,8 @@ def _send_batch(
             row.update(sent_early=F("sent_early") + len(early))
 
 
-def _message(target: NotificationTarget, item: queue.Item) -> Message:
-    facts, name, region = Facts.from_text(item.facts), target.name, settings.RS3GW_REGION
+def _build_message(target: NotificationTarget, item: queue.Item) -> Message:
+    facts, name, region = EventFacts.from_text(item.facts), target.name, settings.RS3GW_REGION
     if target.message_format == S3:
         return event_message(facts, item.rule_id, target=name, region=region)
     return minio_message(

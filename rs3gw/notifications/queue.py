@@ -21,9 +21,9 @@ HEAD_ROWS = 200
 DELETE_ROWS = 900
 GAPS_MAX = 1000
 # Ends the name of a stream of reads, which only the node that answered them has.
-READS = "-reads"
+READS_SUFFIX = "-reads"
 HEALTHY = {"failures": 0, "error": "", "next_attempt_at": 0.0}
-_NUMBER = database.Returning(
+_NEXT_NUMBER = database.Returning(
     "INSERT INTO notifications_stream AS s (target, name, last_number, last_hlc) "
     "VALUES (%s, %s, 1, %s) ON CONFLICT (target, name) DO UPDATE SET "
     "last_number = s.last_number + 1, last_hlc = CASE WHEN excluded.last_hlc > s.last_hlc "
@@ -31,7 +31,7 @@ _NUMBER = database.Returning(
     "last_hlc, last_number",
     source="notifications_stream WHERE target = %s AND name = %s",
 )
-_ADD = (
+_INSERT = (
     "INSERT INTO notifications_notification (target, hlc, stream, number, rule_id, facts) "
     "SELECT %s, %s, %s, %s, %s, %s WHERE NOT EXISTS (SELECT 1 FROM replication_register "
     "WHERE scope = 'notification_target' AND name = %s AND is_deleted) "
@@ -58,7 +58,7 @@ class Item(NamedTuple):
 
 def append(target: str, stream: str, earliest_hlc: int, rule_id: str, facts: str) -> Item:
     """Number and queue a new notification, in the caller's transaction."""
-    row = _NUMBER.run((target, stream, earliest_hlc), key=(target, stream))
+    row = _NEXT_NUMBER.run((target, stream, earliest_hlc), key=(target, stream))
     assert row is not None
     item = Item(row[0], stream, row[1], rule_id, facts)
     add(target, [item])
@@ -71,46 +71,48 @@ def add(target: str, items: Iterable[Item]) -> None:
     A target that is unknown here has not been replicated here yet.
     """
     for item in items:
-        database.execute(_ADD, (target, *item, target))
+        database.execute(_INSERT, (target, *item, target))
 
 
-def waiting(target: str) -> QuerySet[Notification]:
+def pending_rows(target: str) -> QuerySet[Notification]:
     return Notification.objects.filter(target=target)
 
 
 def head(target: str) -> list[Item]:
-    rows = waiting(target).order_by("hlc", "stream").values_list(*Item._fields)
+    rows = pending_rows(target).order_by("hlc", "stream").values_list(*Item._fields)
     return [Item(*row) for row in rows[:HEAD_ROWS]]
 
 
-def done(target: str) -> dict[str, Ranges]:
+def done_ranges(target: str) -> dict[str, Ranges]:
     streams = Stream.objects.filter(target=target, done__isnull=False)
     return {stream.name: stream.done for stream in streams if stream.done}
 
 
-def finish(target: str, items: list[Item]) -> None:
+def mark_done(target: str, items: list[Item]) -> None:
     """Record that notifications were delivered or skipped."""
     numbers: dict[str, list[int]] = {}
     for item in items:
         numbers.setdefault(item.stream, []).append(item.number)
-    merge(target, [{name: AppliedRanges().add_all(numbers[name]).to_json() for name in numbers}])
+    merge_done(
+        target, [{name: AppliedRanges().add_all(numbers[name]).to_json() for name in numbers}]
+    )
 
 
-def merge(
+def merge_done(
     target: str, reports: Iterable[Mapping[str, Mapping[str, Any]]]
 ) -> dict[str, AppliedRanges]:
     """Merge reported done ranges, delete their rows, and return all done ranges."""
-    known = {name: AppliedRanges.from_json(value) for name, value in done(target).items()}
+    known = {name: AppliedRanges.from_json(value) for name, value in done_ranges(target).items()}
     for report in reports:
         for name, value in report.items():
             if name not in known or _union(known[name], value) != known[name]:
                 known[name] = commit.run(partial(_save_done, target, name, value))
     for name, ranges in known.items():
-        rows = waiting(target).filter(stream=name)
+        rows = pending_rows(target).filter(stream=name)
         first = rows.order_by("number").values_list("number", flat=True).first()
         for low, high in [(1, ranges.frontier), *ranges.islands]:
             if first is not None and first <= high:
-                _delete(rows.filter(number__range=(low, high)))
+                _delete_in_batches(rows.filter(number__range=(low, high)))
     return known
 
 
@@ -134,10 +136,10 @@ def _save_done(target: str, name: str, more: Mapping[str, Any]) -> AppliedRanges
 
 def trim(target: NotificationTarget) -> None:
     """Drop expired notifications, and the oldest when the queue is over its limit."""
-    rows, limit = waiting(target.name), target.queue_limit
+    rows, limit = pending_rows(target.name), target.queue_limit
     too_old = hlc.pack(clock.now_ms() - target.retention_days * 86_400_000)
     too_many = rows.order_by("-hlc").values_list("hlc", flat=True)[limit : limit + 1]
-    if count := _delete(rows.filter(hlc__lte=max([too_old, *too_many]))):
+    if count := _delete_in_batches(rows.filter(hlc__lte=max([too_old, *too_many]))):
         count_dropped(target.name, count, "they waited too long, or too many waited")
 
 
@@ -148,7 +150,7 @@ def count_dropped(target: str, count: int, reason: str) -> None:
     )
 
 
-def _delete(rows: QuerySet[Notification]) -> int:
+def _delete_in_batches(rows: QuerySet[Notification]) -> int:
     """Delete in small transactions, because writes wait for each."""
     count = 0
     while ids := list(rows.values_list("pk", flat=True)[:DELETE_ROWS]):

@@ -16,13 +16,13 @@ from replication.log.status import selectors as log
 from replication.models import MemberFrontier
 from rs3gw.common import clock, process_state
 from rs3gw.notifications import queue
-from rs3gw.notifications.core.event_messages import Facts
+from rs3gw.notifications.core.event_messages import EventFacts
 from rs3gw.notifications.models import Notification, NotificationTarget
 from rs3gw.notifications.queue import Item
 from rs3gw.storage import commit
 
 # How long each round waits for a member that has been silent for longer than the heartbeat timeout.
-SILENT_WAIT_SECONDS = 0.1
+UNRESPONSIVE_WAIT_SECONDS = 0.1
 _silent_since: dict[str, float] = process_state.resettable({})
 _Row = tuple[int, str, int, str, str]
 
@@ -33,7 +33,7 @@ class QueueRequest(TypedDict):
     items: Sequence[_Row]
 
 
-class QueueAnswer(TypedDict):
+class QueueResponse(TypedDict):
     sending: bool
     head: Sequence[_Row]
     done: Mapping[str, queue.Ranges]
@@ -43,7 +43,7 @@ QUEUE = Endpoint(
     "POST",
     "/_cluster/notifications",
     request=json_of(QueueRequest),
-    answer=json_of(QueueAnswer),
+    answer=json_of(QueueResponse),
     timeout_seconds=5.0,
 )
 
@@ -65,7 +65,7 @@ class RegionQueue(NamedTuple):
 
 
 @serve(QUEUE)
-def answer(caller: Caller, request: QueueRequest) -> QueueAnswer:
+def handle_queue_request(caller: Caller, request: QueueRequest) -> QueueResponse:
     """Merge a member's state of a queue, and return this node's."""
     name = request["target"]
     if items := [Item(*row) for row in request["items"]]:
@@ -73,11 +73,11 @@ def answer(caller: Caller, request: QueueRequest) -> QueueAnswer:
     # Read first: a sender saves its done ranges before it releases its lease.
     leased = NotificationTarget.objects.filter(name=name, sending_until__gt=clock.now())
     is_sending = leased.exists()
-    queue.merge(name, [request["done"]])
-    return {"sending": is_sending, "head": queue.head(name), "done": queue.done(name)}
+    queue.merge_done(name, [request["done"]])
+    return {"sending": is_sending, "head": queue.head(name), "done": queue.done_ranges(name)}
 
 
-def exchange(
+def sync_with_members(
     target: str, *, include_failed: bool = False, wait_for_unresponsive: bool = True
 ) -> RegionQueue:
     """Exchange done ranges with the members, and merge the heads of all queues.
@@ -86,12 +86,12 @@ def exchange(
         wait_for_unresponsive: Give the whole timeout even to members that are unresponsive.
     """
     nodes = [node for node in cluster.peers() if node.liveness != Liveness.FAILED]
-    answers = _ask(
+    answers = _query_members(
         cluster.peers() if include_failed else nodes,
         target,
         wait_for_unresponsive=wait_for_unresponsive,
     )
-    done = queue.merge(target, [one["done"] for one in answers.values()])
+    done = queue.merge_done(target, [one["done"] for one in answers.values()])
     heads = {name: {Item(*row) for row in one["head"]} for name, one in answers.items()}
     heads[cluster.self_info().node_id] = set(queue.head(target))
     # Cut first: a node may have more items that belong before the later ones.
@@ -105,28 +105,30 @@ def exchange(
             _silent_since.setdefault(node.node_id, clock.monotonic())
     for node_id in answers:
         _silent_since.pop(node_id, None)
-    is_complete = all(node.node_id in answers or _is_long_silent(node) for node in nodes)
+    is_complete = all(node.node_id in answers or _is_unresponsive(node) for node in nodes)
     senders = [name for name in answers if answers[name]["sending"]]
-    return RegionQueue(head, senders, is_complete, _missing_on(head, heads))
+    return RegionQueue(head, senders, is_complete, _members_missing_items(head, heads))
 
 
-def _ask(
+def _query_members(
     nodes: Sequence[NodeInfo], target: str, *, wait_for_unresponsive: bool
-) -> dict[str, QueueAnswer]:
-    request: QueueRequest = {"target": target, "done": queue.done(target), "items": []}
-    silent = [node for node in nodes if not wait_for_unresponsive and _is_long_silent(node)]
+) -> dict[str, QueueResponse]:
+    request: QueueRequest = {"target": target, "done": queue.done_ranges(target), "items": []}
+    silent = [node for node in nodes if not wait_for_unresponsive and _is_unresponsive(node)]
     pending = start_calls(QUEUE, [(node, request) for node in silent])
     answers = call_many([node for node in nodes if node not in silent], QUEUE, request).answers
-    return answers | pending.wait(seconds_max=SILENT_WAIT_SECONDS).answers
+    return answers | pending.wait(seconds_max=UNRESPONSIVE_WAIT_SECONDS).answers
 
 
-def _is_long_silent(node: NodeInfo) -> bool:
+def _is_unresponsive(node: NodeInfo) -> bool:
     now = clock.monotonic()
     silent_seconds = now - _silent_since.get(node.node_id, now)
     return bool(silent_seconds > settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS)
 
 
-def _missing_on(head: Sequence[Item], heads: Mapping[str, set[Item]]) -> dict[Item, list[str]]:
+def _members_missing_items(
+    head: Sequence[Item], heads: Mapping[str, set[Item]]
+) -> dict[Item, list[str]]:
     """Return the members that are up and lack the change of an item.
 
     A member queues an item in the transaction that applies its change, so its own head is the
@@ -135,11 +137,13 @@ def _missing_on(head: Sequence[Item], heads: Mapping[str, set[Item]]) -> dict[It
     missing: dict[Item, list[str]] = {}
     for node in cluster.registered():
         has = heads.get(node.node_id, set())
-        absent = [one for one in head if one not in has and not one.stream.endswith(queue.READS)]
+        absent = [
+            one for one in head if one not in has and not one.stream.endswith(queue.READS_SUFFIX)
+        ]
         if absent and (node.is_routable or node.node_id in heads):
             frontiers = _frontiers_of(node)
             for item in absent:
-                facts = Facts.from_text(item.facts)
+                facts = EventFacts.from_text(item.facts)
                 if not 0 < facts.seq <= frontiers.get(facts.actor, 0):
                     missing.setdefault(item, []).append(node.node_id)
     return missing
@@ -153,17 +157,21 @@ def _frontiers_of(node: NodeInfo) -> Mapping[int, int]:
     return {int(actor): seq for actor, seq in row.frontiers.items()} if row else {}
 
 
-def hand_over(progress: LeaveProgress) -> None:
+def hand_over_queues(progress: LeaveProgress) -> None:
     """Copy the queues to the members before this node leaves: newer members lack older items."""
     total, count = Notification.objects.count(), 0
     for target in NotificationTarget.objects.all() if cluster.registered_peers() else ():
         name = target.name
-        rows, last = queue.waiting(name).order_by("pk").values_list("pk", *Item._fields), 0
+        rows, last = queue.pending_rows(name).order_by("pk").values_list("pk", *Item._fields), 0
         while page := list(rows.filter(pk__gt=last)[: queue.HEAD_ROWS]):
             progress.report("handing over waiting notifications", min(count, total), total)
             nodes = [node for node in cluster.routable() if not node.is_self]
             items = [Item(*row[1:]) for row in page]
-            request: QueueRequest = {"target": name, "done": queue.done(name), "items": items}
+            request: QueueRequest = {
+                "target": name,
+                "done": queue.done_ranges(name),
+                "items": items,
+            }
             if not call_many(nodes, QUEUE, request).answers:
                 raise ControlError("No other node accepts the waiting notifications. Try again.")
             last, count = page[-1][0], count + len(page)

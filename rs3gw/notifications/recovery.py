@@ -17,8 +17,8 @@ from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
 from rs3gw.common import clock, hlc, identity, stopping
 from rs3gw.notifications import capture, queue
-from rs3gw.notifications.core.event_filters import Rule, rules_in
-from rs3gw.notifications.core.event_messages import Facts
+from rs3gw.notifications.core.event_filters import Rule, parse_rules
+from rs3gw.notifications.core.event_messages import EventFacts
 from rs3gw.notifications.models import LogScan, NotificationTarget
 from rs3gw.notifications.queue import Item
 from rs3gw.storage import clock_shards, commit, rows, selectors
@@ -48,14 +48,14 @@ class _RuleHistory:
 
     def at(self, moment_hlc: int) -> Sequence[Rule]:
         value = next((value for saved, value in self._newest_first if saved < moment_hlc), None)
-        return rules_in(value["text"]) if value else ()
+        return parse_rules(value["text"]) if value else ()
 
 
 def on_rules_saved(incarnation: str, stamp: Stamp) -> None:
-    schedule(stamp, bucket=incarnation)
+    schedule_scan(stamp, bucket=incarnation)
 
 
-def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
+def schedule_scan(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
     """Schedule a scan, in the transaction that stores the rules of a bucket or a target."""
     is_own = stamp.actor & ~member_progress.SHARD_MASK == identity.load().actor
     if is_own or not ClockShard.objects.filter(position__gt=0).exists():
@@ -67,7 +67,7 @@ def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
     LogScan.objects.create(bucket=bucket, target=target, since_hlc=stamp.hlc, last_id=last_id)
 
 
-def run() -> None:
+def run_scans() -> None:
     """Run scheduled scans for up to `RUN_SECONDS_MAX`."""
     ends_at = clock.monotonic() + RUN_SECONDS_MAX
     while clock.monotonic() < ends_at and not stopping.is_stopping():
@@ -77,10 +77,10 @@ def run() -> None:
         if scan.after_id:
             commit.run(partial(_scan_page, scan.pk))
         else:
-            _start(scan)
+            _start_scan(scan)
 
 
-def _start(scan: LogScan) -> None:
+def _start_scan(scan: LogScan) -> None:
     """Read the first page of a scan, and count the events that can no longer be found."""
     since_ms = hlc.physical_ms(scan.since_hlc)
     later = ReplicationEventRecord.objects.filter(created_at__gte=clock.from_ms(since_ms))
@@ -132,7 +132,7 @@ def _scan_page(scan_id: int) -> None:
     histories: dict[str, _RuleHistory | None] = {}
     for row in event_log.read_rows(ids):
         event, incarnation = row.event, row.event.bucket_incarnation
-        if event.hlc <= scan.since_hlc or not _is_reported(event):
+        if event.hlc <= scan.since_hlc or not _causes_notifications(event):
             continue
         if incarnation not in histories:
             bucket = selectors.find_incarnation(incarnation)
@@ -148,7 +148,7 @@ def _scan_page(scan_id: int) -> None:
         LogScan.objects.filter(pk=scan_id).update(after_id=ids[-1])
 
 
-def _is_reported(event: ReplicationEvent) -> bool:
+def _causes_notifications(event: ReplicationEvent) -> bool:
     """Return whether a row of the log is a change that causes notifications."""
     if event.kind == EventKind.PUT_OBJECT_TIER:
         return bool(Mark.from_json(event.payload["value"]).uid)
@@ -160,18 +160,20 @@ def _is_reported(event: ReplicationEvent) -> bool:
 def _queue_missing(
     event: ReplicationEvent, bucket: Bucket, rules: Sequence[Rule]
 ) -> ReplicationEvent:
-    for name, cause in _possible_names(event):
-        missing = [rule for rule in rules if rule.target not in capture.queued_for(event)]
-        if matches := capture.matching(missing, name, event.key, bucket.owner):
+    for name, cause in _possible_event_names(event):
+        missing = [
+            rule for rule in rules if rule.target not in capture.attached_notifications(event)
+        ]
+        if matches := capture.matching_rules(missing, name, event.key, bucket.owner):
             event = capture.queue_event(event, bucket, name, cause, matches, is_late=True)
             NotificationTarget.objects.filter(name__in=matches).update(recovered=F("recovered") + 1)
     return event
 
 
-def _possible_names(event: ReplicationEvent) -> list[tuple[str, capture.Cause]]:
+def _possible_event_names(event: ReplicationEvent) -> list[tuple[str, capture.Cause]]:
     """Return the names that an event may have, the likeliest first: the log lacks the request."""
-    for item in capture.queued_for(event).values():
-        facts = Facts.from_text(Item(*item).facts)
+    for item in capture.attached_notifications(event).values():
+        facts = EventFacts.from_text(Item(*item).facts)
         return [(facts.name, capture.Cause("", facts.principal, facts.address, facts.user_agent))]
     cause = capture.cause_of(event, capture.Cause())
     names = [capture.event_name(event, cause)]

@@ -7,7 +7,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from rs3gw.common import clock, hlc
 from rs3gw.notifications import queue
-from rs3gw.notifications.core.event_filters import rules_in
+from rs3gw.notifications.core.event_filters import parse_rules
 from rs3gw.notifications.core.target_settings import kind_of
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.models import Bucket
@@ -44,8 +44,8 @@ class TargetStatus:
     sent_early: int
 
 
-def of(target: NotificationTarget) -> TargetStatus:
-    rows = queue.waiting(target.name)
+def target_status(target: NotificationTarget) -> TargetStatus:
+    rows = queue.pending_rows(target.name)
     oldest = rows.order_by("hlc").values_list("hlc", flat=True).first()
     lag_seconds = max(0, clock.now_ms() - hlc.physical_ms(oldest)) / 1000 if oldest else 0.0
     error = target.error if oldest else ""
@@ -60,7 +60,7 @@ def of(target: NotificationTarget) -> TargetStatus:
         buckets=[
             name
             for name, owner, setting in buckets.values_list("name", "owner", "notification")
-            if target.allows(owner) and any(r.target == target.name for r in rules_in(setting))
+            if target.allows(owner) and any(r.target == target.name for r in parse_rules(setting))
         ],
         state=state if target.is_enabled else "paused",
         error=error,
@@ -68,7 +68,7 @@ def of(target: NotificationTarget) -> TargetStatus:
         lag_seconds=lag_seconds,
         delivered=sum(
             done["frontier"] + sum(high - low + 1 for low, high in done["islands"])
-            for done in queue.done(target.name).values()
+            for done in queue.done_ranges(target.name).values()
         ),
         dropped=target.dropped,
         recovered=target.recovered,
@@ -76,21 +76,21 @@ def of(target: NotificationTarget) -> TargetStatus:
     )
 
 
-def of_all() -> list[TargetStatus]:
-    return [of(target) for target in NotificationTarget.objects.all()]
+def all_target_statuses() -> list[TargetStatus]:
+    return [target_status(target) for target in NotificationTarget.objects.all()]
 
 
-def measures() -> Iterator[tuple[tuple[str, str], float]]:
+def alert_measures() -> Iterator[tuple[tuple[str, str], float]]:
     """Yield the values that alert rules watch."""
     for target in NotificationTarget.objects.all():
-        state, name = of(target), target.name
+        state, name = target_status(target), target.name
         yield ("notification_fails", name), bool(state.error)
         yield ("notification_lag", name), state.lag_seconds
         yield ("notification_drops", name), clock.now() < target.dropped_at + DROP_ALERT_SECONDS
 
 
 def metrics() -> Iterator[Metric]:
-    states = of_all()
+    states = all_target_statuses()
     for name, field, text in (
         ("rs3gw_notifications_waiting", "waiting", "Events that wait for a target."),
         ("rs3gw_notifications_lag_seconds", "lag_seconds", "Age of the oldest waiting event."),

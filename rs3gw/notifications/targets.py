@@ -20,7 +20,7 @@ from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.storage.core.siblings import Stamp
 
 SCOPE = "notification_target"
-FORMATS = "notification_formats"
+FORMATS_FEATURE = "notification_formats"
 _TOKEN = "token_secret"  # noqa: S105  (the name of a field)
 TARGETS_MAX = 50
 WEBHOOK_SECRET_CHARS_MIN = 16
@@ -37,7 +37,7 @@ def get(name: str) -> NotificationTarget:
     return target
 
 
-def of_account(account: str) -> dict[str, NotificationTarget]:
+def allowed_targets(account: str) -> dict[str, NotificationTarget]:
     """Return the targets that the buckets of an account may use, by name."""
     return {one.name: one for one in NotificationTarget.objects.all() if one.allows(account)}
 
@@ -51,7 +51,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     if former is None and len(known) >= TARGETS_MAX:
         raise BadTarget(f"There are {TARGETS_MAX} targets already. Delete one first.")
     before = former.to_fields() if former else target_settings.DEFAULTS
-    fields = target_settings.checked(
+    fields = target_settings.validate_settings(
         name, {field: changes.get(field, before[field]) for field in before}
     )
     kind = target_settings.kind_of(fields["endpoint"])
@@ -64,12 +64,12 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         user = registers.read("s3_user", account)
         if user is None or user["account_id"] not in ("", account):
             raise BadTarget(f"There is no account {account}.", "accounts")
-    secret, generated = _secret_after(changes, former, fields)
+    secret, generated = _resolve_secret(changes, former, fields)
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
-    if token := _token_after(changes, former, kind):
+    if token := _resolve_token(changes, former, kind):
         fields[_TOKEN] = secretbox.seal_for_cluster(token.encode(), purpose=SECRET_PURPOSE)
     if (token or fields["message_format"] != target_settings.S3) and (
-        older := cluster.nodes_without(FORMATS)
+        older := cluster.nodes_without(FORMATS_FEATURE)
     ):
         raise BadTarget(
             f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
@@ -79,7 +79,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     return generated
 
 
-def _secret_after(
+def _resolve_secret(
     changes: Mapping[str, Any], former: NotificationTarget | None, fields: Mapping[str, Any]
 ) -> tuple[str, str]:
     """Return the secret that a target has after a change, and the same if it is generated."""
@@ -98,7 +98,7 @@ def _secret_after(
     return secret, generated
 
 
-def _token_after(changes: Mapping[str, Any], former: NotificationTarget | None, kind: str) -> str:
+def _resolve_token(changes: Mapping[str, Any], former: NotificationTarget | None, kind: str) -> str:
     """Return the token that a target has after a change; "" for none."""
     if token := str(changes.get("token", "")):
         target_settings.check_token(token, kind)
@@ -110,7 +110,7 @@ def _token_after(changes: Mapping[str, Any], former: NotificationTarget | None, 
 
 def delete(name: str, *, author: str) -> None:
     """Delete a target that no bucket sends to, and the events that wait for it."""
-    if buckets := status.of(get(name)).buckets:
+    if buckets := status.target_status(get(name)).buckets:
         raise BadTarget(
             f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
             "Remove their rules, or remove their accounts from the target."
@@ -118,7 +118,7 @@ def delete(name: str, *, author: str) -> None:
     register_writes.delete_register(scope=SCOPE, name=name, author=author)
 
 
-def withdraw_from(account: str, *, author: str) -> None:
+def revoke_account(account: str, *, author: str) -> None:
     """Remove an account from all targets, so that a later account of its name inherits none."""
     for name, value in registers.read_all([SCOPE]).items():
         accounts: Any = value["accounts"]
@@ -127,42 +127,42 @@ def withdraw_from(account: str, *, author: str) -> None:
             register_writes.put_register(scope=SCOPE, name=name, value=rest, author=author)
 
 
-def withdraw_from_deleted() -> None:
+def revoke_deleted_accounts() -> None:
     """Remove accounts from all targets after a paired region with shared users deleted them."""
     lists = NotificationTarget.objects.values_list("accounts", flat=True)
     accounts = {account for accounts in lists for account in accounts}
     if accounts and not cluster.closed_because():
         deleted = Register.objects.filter(scope="s3_user", name__in=accounts, is_deleted=True)
         for account, author in list(deleted.values_list("name", "author")):
-            withdraw_from(account, author=author)
+            revoke_account(account, author=author)
 
 
-def apply(name: str, value: registers.Value) -> None:
+def apply_register(name: str, value: registers.Value) -> None:
     """Update the row of a target from its register."""
     if value is None:
         NotificationTarget.objects.filter(name=name).delete()
-        queue.waiting(name).delete()
+        queue.pending_rows(name).delete()
         return
     fields = {
         field: value.get(field, default) for field, default in target_settings.DEFAULTS.items()
     }
     fields |= queue.HEALTHY
-    fields["sealed_secret"] = _sealed_for_node(value["target_secret"])
-    fields["sealed_token"] = _sealed_for_node(value[_TOKEN]) if _TOKEN in value else ""
+    fields["sealed_secret"] = _reencrypt_for_node(value["target_secret"])
+    fields["sealed_token"] = _reencrypt_for_node(value[_TOKEN]) if _TOKEN in value else ""
     accounts = NotificationTarget.objects.filter(name=name).values_list("accounts", flat=True)
     allowed: Any = fields["accounts"]
     if set(allowed).difference(accounts.first() or ()):
         saved = Register.objects.get(scope=SCOPE, name=name)
-        recovery.schedule(Stamp(saved.actor, saved.seq, saved.hlc), target=name)
+        recovery.schedule_scan(Stamp(saved.actor, saved.seq, saved.hlc), target=name)
     NotificationTarget.objects.update_or_create(name=name, defaults=fields)
 
 
-def _sealed_for_node(sealed: object) -> str:
+def _reencrypt_for_node(sealed: object) -> str:
     secret = secretbox.unseal_from_cluster(str(sealed), purpose=SECRET_PURPOSE)
     return secretbox.seal(secret, purpose=SECRET_PURPOSE)
 
 
-def test(target: NotificationTarget, bucket: str = "") -> None:
+def send_test(target: NotificationTarget, bucket: str = "") -> None:
     """Send a test message, or raise `TargetFailed`. Waiting events then follow at once.
 
     MinIO's consumers expect no test when a `bucket` gets a rule, so they only get a connection.
@@ -176,10 +176,10 @@ def test(target: NotificationTarget, bucket: str = "") -> None:
     NotificationTarget.objects.filter(pk=target.pk).update(next_attempt_at=0.0)
 
 
-def skip(target: NotificationTarget) -> None:
+def skip_oldest_event(target: NotificationTarget) -> None:
     """Skip the oldest event of a failing target, to unblock the later ones."""
-    head = queue_sync.exchange(target.name).head
+    head = queue_sync.sync_with_members(target.name).head
     if not head or not get(target.name).error:
         raise BadTarget(f"No event is failing at {target.name} now. Nothing was skipped.")
-    queue.finish(target.name, head[:1])
-    queue_sync.exchange(target.name)
+    queue.mark_done(target.name, head[:1])
+    queue_sync.sync_with_members(target.name)

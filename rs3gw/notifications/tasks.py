@@ -11,4 +11,4 @@ from rs3gw.notifications import targets
 )
 def remove_deleted_accounts(**_: object) -> None:
     """Remove accounts that another region has deleted from notification targets."""
-    targets.withdraw_from_deleted()
+    targets.revoke_deleted_accounts()

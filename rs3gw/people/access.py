@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     # Django REST framework imports this module while it makes its own views.
     from rest_framework.views import APIView
 
-RECENT_SECONDS = 60
-_RECENT_KEY = secrets.token_bytes(32)
+LOGIN_CACHE_SECONDS = 60
+_LOGIN_CACHE_SECRET = secrets.token_bytes(32)
 
 
 class TokenAuthentication(BaseAuthentication):
@@ -33,7 +33,7 @@ class TokenAuthentication(BaseAuthentication):
         kind, _, given = get_authorization_header(request).partition(b" ")
         if kind.lower() != b"token":
             return None
-        row = services.token_for(given.strip().decode("latin-1"))
+        row = services.find_valid_token(given.strip().decode("latin-1"))
         if row is None:
             raise exceptions.AuthenticationFailed("This token does not exist or has expired.")
         return row.user, row
@@ -58,7 +58,7 @@ class PasswordAuthentication(BaseAuthentication):
             raise exceptions.AuthenticationFailed(error.message) from None
 
 
-def has_right(request: Request, permission: str) -> bool:
+def has_permission(request: Request, permission: str) -> bool:
     """Return whether both the person and the token, if any, have a permission."""
     if isinstance(request.auth, ApiToken) and not is_allowed(Role(request.auth.role), permission):
         return False
@@ -71,7 +71,7 @@ def _login_cache_key(*parts: str) -> str:
     Checking a password costs a third of a second of processor time, on purpose, and programs send
     theirs with every request. The stored hash is a part, so a changed password counts at once.
     """
-    return "login-" + hmac.new(_RECENT_KEY, "\0".join(parts).encode(), "sha256").hexdigest()
+    return "login-" + hmac.new(_LOGIN_CACHE_SECRET, "\0".join(parts).encode(), "sha256").hexdigest()
 
 
 def _check_password(request: Request, name: str, password: str) -> User:
@@ -80,11 +80,11 @@ def _check_password(request: Request, name: str, password: str) -> User:
         known is not None
         and cache.get(_login_cache_key(name, password, known.password))
         and not services.has_second_factor(known)
-        and not services.is_second_factor_due(known)
+        and not services.must_set_up_second_factor(known)
     ):
         return known
     user = services.check_login(request, name, password)
-    cache.set(_login_cache_key(name, password, user.password), True, RECENT_SECONDS)
+    cache.set(_login_cache_key(name, password, user.password), True, LOGIN_CACHE_SECONDS)
     return user
 
 
@@ -107,7 +107,7 @@ class RolePermission(BasePermission):
             )
             return False
         if permission != ANY_LOGIN:
-            return has_right(request, permission)
+            return has_permission(request, permission)
         token = request.auth
         is_limited = isinstance(token, ApiToken) and token.role != Role.ADMIN
         return request.method in SAFE_METHODS or not is_limited

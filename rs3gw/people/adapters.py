@@ -14,7 +14,7 @@ from django.urls import reverse
 
 from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.people import services
-from rs3gw.people.core.roles import role_from
+from rs3gw.people.core.roles import role_from_claims
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
@@ -45,8 +45,8 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
 class SecondFactorAdapter(DefaultMFAAdapter):  # type: ignore[misc]
     """Encrypts the secrets of second factors in the database."""
 
-    encrypt = staticmethod(services.seal_factor)
-    decrypt = staticmethod(services.unseal_factor)
+    encrypt = staticmethod(services.encrypt_factor)
+    decrypt = staticmethod(services.decrypt_factor)
 
 
 class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
@@ -81,4 +81,4 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
     def _role(self, sociallogin: Any) -> Any:
         data = sociallogin.account.extra_data
         claims = {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
-        return role_from(claims, settings.RS3GW_OIDC_CLAIM, settings.RS3GW_OIDC_ROLES)
+        return role_from_claims(claims, settings.RS3GW_OIDC_CLAIM, settings.RS3GW_OIDC_ROLES)

@@ -19,7 +19,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.people import services
-from rs3gw.people.core.roles import MEANINGS, Role
+from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role
 from rs3gw.people.models import ApiToken
 
 if TYPE_CHECKING:
@@ -38,10 +38,10 @@ for model in (EmailAddress, Authenticator, SocialAccount, SocialApp, SocialToken
     admin.site.unregister(model)
 
 ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off"}
-CHOICES = [(role.value, f"{role.capitalize()}: {MEANINGS[role]}") for role in Role]
+CHOICES = [(role.value, f"{role.capitalize()}: {ROLE_DESCRIPTIONS[role]}") for role in Role]
 
 
-class RightsForm(forms.ModelForm):  # type: ignore[type-arg]
+class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
     role = forms.ChoiceField(choices=CHOICES, widget=forms.RadioSelect, initial=Role.VIEWER.value)
     needs_second_factor = forms.BooleanField(
         label="Require a second factor",
@@ -50,11 +50,11 @@ class RightsForm(forms.ModelForm):  # type: ignore[type-arg]
     )
 
 
-class NewPersonForm(_CreationForm, RightsForm):
+class NewPersonForm(_CreationForm, RoleForm):
     pass
 
 
-class PersonForm(_ChangeForm, RightsForm):
+class PersonForm(_ChangeForm, RoleForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.initial.setdefault("role", services.role_of(self.instance))
@@ -106,7 +106,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     @admin.display(description="Second factor")
     def second_factor(self, user: User) -> SafeString:
-        if services.is_second_factor_due(user):
+        if services.must_set_up_second_factor(user):
             return badge("Required, not set up", "warn")
         return badge("On", "ok") if services.has_second_factor(user) else badge("Off", "off")
 
@@ -117,7 +117,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     @admin.action(description="Remove the second factor (if it was lost)", permissions=["change"])
     def take_second_factor(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
         for user in queryset:
-            services.drop_second_factor(user)
+            services.remove_second_factor(user)
         self.message_user(
             request,
             "Removed the second factor. These people now log in with only their password, "
@@ -134,7 +134,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     def share(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
         for user in queryset:
             try:
-                services.use_on_all_nodes(user)
+                services.share_with_all_nodes(user)
                 self.message_user(
                     request, f"{user} can now log in on every node with the same credentials."
                 )
@@ -143,7 +143,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     def save_model(self, request: HttpRequest, obj: User, form: Any, change: bool) -> None:  # noqa: FBT001
         obj.save()
-        services.demand_second_factor(obj, is_needed=form.cleaned_data["needs_second_factor"])
+        services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
@@ -168,7 +168,7 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
 
 
 @finder("People", icon="people", right="auth.view_user", rank=70)
-def people(text: str) -> Iterator[Hit]:
+def find_people(text: str) -> Iterator[Hit]:
     users = User.objects.filter(Q(username__icontains=text) | Q(email__icontains=text))
     for user in users.order_by("username")[:HITS_MAX]:
         url = reverse("admin:auth_user_change", args=[user.pk])

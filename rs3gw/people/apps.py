@@ -12,4 +12,4 @@ class PeopleConfig(AppConfig):
     def ready(self) -> None:
         from rs3gw.people import services
 
-        post_migrate.connect(services.write_roles, dispatch_uid="people-roles")
+        post_migrate.connect(services.sync_role_permissions, dispatch_uid="people-roles")

@@ -43,7 +43,7 @@ class AdminLoginView(LoginView):
         return answer
 
 
-def sign_on() -> dict[str, str] | None:
+def sso_provider() -> dict[str, str] | None:
     if not settings.RS3GW_OIDC_ISSUER:
         return None
     return {
@@ -52,7 +52,7 @@ def sign_on() -> dict[str, str] | None:
     }
 
 
-def go_to_sign_on(request: HttpRequest, provider_id: str) -> HttpResponse:
+def redirect_to_sso(request: HttpRequest, provider_id: str) -> HttpResponse:
     """Send a person to the single sign-on service.
 
     Browsers apply `form-action` to every redirect that follows a form, also to those of the
@@ -66,7 +66,7 @@ def go_to_sign_on(request: HttpRequest, provider_id: str) -> HttpResponse:
         return HttpResponseRedirect(reverse("admin:login"))
     if not isinstance(answer, HttpResponseRedirect):
         return answer
-    return render(request, "admin/sign_on.html", {"url": answer.url, "sign_on": sign_on()})
+    return render(request, "admin/sign_on.html", {"url": answer.url, "sign_on": sso_provider()})
 
 
 def admin_context(request: HttpRequest) -> dict[str, Any]:

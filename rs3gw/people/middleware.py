@@ -8,8 +8,8 @@ from django.urls import reverse
 
 from rs3gw.people import services
 
-DUE = "You need a second factor. Set one up in the admin first."
-OPEN_PREFIXES = ("/admin/account/", "/admin/logout/", "/admin/login/", "/admin/jsi18n/")
+SECOND_FACTOR_REQUIRED = "You need a second factor. Set one up in the admin first."
+EXEMPT_PREFIXES = ("/admin/account/", "/admin/logout/", "/admin/login/", "/admin/jsi18n/")
 
 
 def second_factor(
@@ -18,13 +18,15 @@ def second_factor(
     def respond(request: HttpRequest) -> HttpResponse:
         is_checked = (
             request.path.startswith(("/admin/", "/api/"))
-            and not request.path.startswith(OPEN_PREFIXES)
+            and not request.path.startswith(EXEMPT_PREFIXES)
             and request.user.is_authenticated
         )
-        if not is_checked or not services.is_second_factor_due(request.user):  # type: ignore[arg-type]
+        if not is_checked or not services.must_set_up_second_factor(request.user):  # type: ignore[arg-type]
             return get_response(request)
         if request.path.startswith("/api/"):
-            return JsonResponse({"code": "SecondFactorDue", "message": DUE}, status=403)
+            return JsonResponse(
+                {"code": "SecondFactorDue", "message": SECOND_FACTOR_REQUIRED}, status=403
+            )
         messages.info(request, "You need a second factor to use this admin. Set one up now.")
         return HttpResponseRedirect(reverse("mfa_activate_totp"))
 

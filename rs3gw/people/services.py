@@ -18,13 +18,13 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
-from rs3gw.people.core.roles import Role, rights_of
+from rs3gw.people.core.roles import Role, permissions_of
 from rs3gw.people.models import ApiToken, Person
 
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
 # Only people read the time of the last use, so one write a minute is enough.
-USE_NOTED_SECONDS = 60
+LAST_USED_INTERVAL_SECONDS = 60
 
 
 class LoginRefusedError(Rs3gwError):
@@ -70,12 +70,12 @@ def check_login(request: HttpRequest, username: str, password: str, code: str = 
     if has_second_factor(user):
         if not code or not AuthenticateForm(user=user, data={"code": code}).is_valid():
             raise CodeNeededError
-    elif is_second_factor_due(user):
+    elif must_set_up_second_factor(user):
         raise LoginRefusedError("You need a second factor. Log in to the admin and set one up.")
     return user
 
 
-def is_second_factor_due(user: User) -> bool:
+def must_set_up_second_factor(user: User) -> bool:
     """Return whether a person must set up a second factor first."""
     policy = settings.RS3GW_SECOND_FACTOR
     is_required = policy == "all" or (policy == "admins" and user.is_superuser)
@@ -89,7 +89,7 @@ def person_of(user: User) -> Person:
     return getattr(user, "person", None) or Person(user_id=user.pk)
 
 
-def demand_second_factor(user: User, *, is_needed: bool) -> None:
+def set_second_factor_required(user: User, *, is_needed: bool) -> None:
     if person_of(user).needs_second_factor != is_needed:
         fields = {"needs_second_factor": is_needed}
         audit_trail.record_change(
@@ -103,7 +103,7 @@ def can_be_shared(user: Any) -> bool:
     return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
 
 
-def use_on_all_nodes(user: User) -> None:
+def share_with_all_nodes(user: User) -> None:
     """Let a person replace those of the same name on the other nodes of the region."""
     if not settings.RS3GW_CLUSTER_ENABLED:
         raise NotSharedError("This is a standalone node. Add a node first.")
@@ -140,7 +140,7 @@ def set_role(user: User, role: Role | None) -> None:
         user.groups.add(Group.objects.get(name=role))
 
 
-def write_roles(**_signal: object) -> None:
+def sync_role_permissions(**_signal: object) -> None:
     """Update the permissions of the role groups; runs after each migration."""
     # `migrate APP` on an empty database creates only the tables of that app.
     if Permission._meta.db_table not in connection.introspection.table_names():
@@ -151,7 +151,7 @@ def write_roles(**_signal: object) -> None:
     }
     for role in (Role.VIEWER, Role.OPERATOR):
         group, _is_new = Group.objects.get_or_create(name=role)
-        group.permissions.set([permissions[right] for right in rights_of(role, permissions)])
+        group.permissions.set([permissions[right] for right in permissions_of(role, permissions)])
 
 
 def make_token(
@@ -181,14 +181,14 @@ def make_token(
     return row, text
 
 
-def token_for(text: str) -> ApiToken | None:
+def find_valid_token(text: str) -> ApiToken | None:
     """Return a valid token, and record its use."""
     row = ApiToken.objects.select_related("user").filter(digest=_digest(text)).first()
     now = clock.utcnow()
     if row is None or not row.user.is_active or (row.expires_at and row.expires_at <= now):
         return None
     used_at = row.last_used_at
-    if used_at is None or (now - used_at).total_seconds() > USE_NOTED_SECONDS:
+    if used_at is None or (now - used_at).total_seconds() > LAST_USED_INTERVAL_SECONDS:
         ApiToken.objects.filter(pk=row.pk).update(last_used_at=now)
     return row
 
@@ -226,7 +226,7 @@ def change_person(
         user.set_password(password)
     user.save()
     if needs_second_factor is not None:
-        demand_second_factor(user, is_needed=needs_second_factor)
+        set_second_factor_required(user, is_needed=needs_second_factor)
     if role is not None:
         set_role(user, Role(role))
     return user
@@ -248,18 +248,18 @@ def has_second_factor(user: User) -> bool:
     return any(row.type == Authenticator.Type.TOTP for row in _authenticators(user))
 
 
-def drop_second_factor(user: User) -> None:
+def remove_second_factor(user: User) -> None:
     audit_trail.record_change(
         "person", user.get_username(), {"second factor": "on"}, {"second factor": "off"}
     )
     _authenticators(user).delete()
 
 
-def seal_factor(text: str) -> str:
+def encrypt_factor(text: str) -> str:
     return secretbox.seal(text.encode(), purpose="second-factor")
 
 
-def unseal_factor(sealed: str) -> str:
+def decrypt_factor(sealed: str) -> str:
     return secretbox.unseal(sealed, purpose="second-factor").decode()
 
 

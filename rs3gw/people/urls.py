@@ -5,7 +5,7 @@ from allauth.socialaccount import views as socialaccount
 from django.urls import include, path
 from django.views.generic import RedirectView
 
-from rs3gw.people.login import go_to_sign_on
+from rs3gw.people.login import redirect_to_sso
 
 urlpatterns = [
     path("login/", RedirectView.as_view(pattern_name="admin:login"), name="account_login"),
@@ -16,6 +16,6 @@ urlpatterns = [
     path("cancelled/", socialaccount.login_cancelled, name="socialaccount_login_cancelled"),
     path("error/", socialaccount.login_error, name="socialaccount_login_error"),
     path("signup/", socialaccount.signup, name="socialaccount_signup"),
-    path("<str:provider_id>/login/", go_to_sign_on),
+    path("<str:provider_id>/login/", redirect_to_sso),
     path("", include("allauth.socialaccount.providers.openid_connect.urls")),
 ]

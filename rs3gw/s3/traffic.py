@@ -48,7 +48,9 @@ def record_request(
     _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
     if request.accesses:
-        spool.log(access_log_lines.format_lines(request, request.accesses, response, seconds))
+        spool.buffer_log_lines(
+            access_log_lines.format_lines(request, request.accesses, response, seconds)
+        )
     if bucket is None:
         return
     bytes_in = bytes_out = 0
@@ -65,9 +67,9 @@ def record_request(
         is_logged = False
     if is_logged:
         access = access_log_lines.request_access(request, operation, response, bytes_in)
-        spool.log(access_log_lines.format_lines(request, [access], response, seconds))
+        spool.buffer_log_lines(access_log_lines.format_lines(request, [access], response, seconds))
     caller = request.caller
-    spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)
+    spool.count_request(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)
 
 
 def logging_target(bucket: Bucket) -> dict[str, str]:
@@ -125,9 +127,9 @@ def _log_key(prefix: str) -> str:
 def deliver_logs() -> None:
     """Store the queued lines of each bucket as an object; requeue them after a retryable error."""
     later: list[tuple[str, str]] = []
-    with spool.alone(spool.ACCESS_LOGS) as is_alone:
+    with spool.try_lock(spool.ACCESS_LOGS) as is_alone:
         while is_alone and not later:
-            with spool.taken(spool.ACCESS_LOGS) as items:
+            with spool.consume(spool.ACCESS_LOGS) as items:
                 if not items:
                     return
                 lines = defaultdict(list)
@@ -136,7 +138,7 @@ def deliver_logs() -> None:
                 for name, found in lines.items():
                     if not _deliver_bucket_log(name, found):
                         later += [(name, line) for line in found]
-                spool.put(spool.ACCESS_LOGS, later)
+                spool.write_batch(spool.ACCESS_LOGS, later)
 
 
 def _deliver_bucket_log(name: str, lines: list[str]) -> bool:

@@ -53,7 +53,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     for urls in (settings.ROOT_URLCONF, "rs3gw.peer_urls"):
         get_resolver(urls).check()
     declarations.load_all()
-    process_metrics.prepare(settings.RS3GW_WEB_PROCESSES)
+    process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
     _allow_open_files(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)

@@ -22,7 +22,7 @@ def share_people(get_response: Respond) -> Respond:
         if is_change and request.path.startswith(PEOPLE_PATHS):
             # The worker tries again, and logs what fails.
             with suppress(Rs3gwError, DatabaseError):
-                people_registers.share()
+                people_registers.publish_changes()
         return response
 
     return respond

@@ -1,8 +1,8 @@
 """Gives all nodes of a region the same people: one encrypted register for each name.
 
-Pages of Django and allauth, the REST API and commands all change people, so `share` compares each
-person with what was last shared. A node keeps its own person when another one has the name in the
-region, until an admin chooses. Tokens, sessions and single sign-on stay on their node.
+Pages of Django and allauth, the REST API and commands all change people, so `publish_changes`
+compares each person with the last shared state. A node keeps its own person when another one has
+the name in the region, until an admin chooses. Tokens, sessions and single sign-on stay local.
 """
 
 import hashlib
@@ -27,8 +27,8 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
 
 SCOPE = PURPOSE = "person"
-RIGHTS = ("is_active", "is_staff", "is_superuser")
-DETAILS = ("password", "email", "first_name", "last_name")
+PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
+PROFILE_FIELDS = ("password", "email", "first_name", "last_name")
 ROLES = (Role.VIEWER, Role.OPERATOR)
 Value = Mapping[str, Any]
 
@@ -50,40 +50,44 @@ def define_registers() -> None:
     def keeps(current: Any, other: Any) -> bool:
         return bool(current and other and list(current["rank"]) > list(other["rank"]))
 
-    registers.define(SCOPE, _apply, keeps=keeps)
+    registers.define(SCOPE, _apply_register, keeps=keeps)
 
 
-def share() -> None:
+def publish_changes() -> None:
     """Replicate local changes of people to the other nodes."""
-    if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_changes()):
+    if (
+        not settings.RS3GW_CLUSTER_ENABLED
+        or cluster.closed_because()
+        or not any(_pending_changes())
+    ):
         return
     # The audit log has these changes already, so the ones gathered here are dropped.
     with audit_trail.collect_changes(), transaction.atomic():
         list(User.objects.select_for_update().order_by("pk"))
-        for change in _changes():
+        for change in _pending_changes():
             change()
 
 
-def _changes() -> Iterator[Callable[[], None]]:
+def _pending_changes() -> Iterator[Callable[[], None]]:
     for person in Person.objects.exclude(shared_name="").select_related("user"):
         if person.user is None or person.user.username != person.shared_name:
-            yield partial(_remove, person)
+            yield partial(_publish_removal, person)
     shared: dict[str, Value] = registers.read_all([SCOPE])
     # Older releases would refuse the registers, which an operator would see as failures.
     may_begin = cluster.quorum_size() > 1 and not cluster.nodes_without("people")
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
         person, value = services.person_of(user), shared.pop(user.username, {})
-        is_changed = person.shared_name and person.digest != _digest(_login_of(user))
-        is_new = may_begin and services.can_be_shared(user) and _is_free(user, value)
+        is_changed = person.shared_name and person.digest != _digest(_login_data(user))
+        is_new = may_begin and services.can_be_shared(user) and _is_name_available(user, value)
         if is_changed or is_new or person.replaces:
-            yield partial(_publish, user, value)
+            yield partial(_publish_person, user, value)
     for name, value in shared.items():
         if value["login"]:
-            yield partial(_apply, name, value)
+            yield partial(_apply_register, name, value)
 
 
-def _is_free(user: User, value: Value) -> bool:
+def _is_name_available(user: User, value: Value) -> bool:
     """Return whether a name is free. A restart must not bring a removed first admin back."""
     if not value or value["login"]:
         return not value
@@ -91,8 +95,8 @@ def _is_free(user: User, value: Value) -> bool:
     return not is_first_admin and clock.to_ms(user.date_joined) > value["removed_ms"]
 
 
-def _publish(user: User, former: Value) -> None:
-    person, login = services.person_of(user), _login_of(user)
+def _publish_person(user: User, former: Value) -> None:
+    person, login = services.person_of(user), _login_data(user)
     rank, replaces = Rank(*former.get("rank", ())), person.replaces
     if person.shared_name and former and not replaces:
         rights_changes = rank.rights_changes + (login["rights"] != _decrypt_login(former)["rights"])
@@ -101,7 +105,7 @@ def _publish(user: User, former: Value) -> None:
     else:
         generation = rank.generation + bool(former or replaces)
         rank = Rank(generation, seniority=-clock.to_ms(user.date_joined))
-    person.origin, person.replaces = _origin_of(user), False
+    person.origin, person.replaces = _origin_id(user), False
     person.save()
     value = {
         "rank": list(rank),
@@ -113,7 +117,7 @@ def _publish(user: User, former: Value) -> None:
     put_register(scope=SCOPE, name=user.username, value=value)
 
 
-def _remove(person: Person) -> None:
+def _publish_removal(person: Person) -> None:
     former: Value = registers.read(SCOPE, person.shared_name) or {}
     value = {
         "rank": list(Rank(*former.get("rank", ()))._replace(is_removed=True)),
@@ -129,12 +133,12 @@ def _remove(person: Person) -> None:
     put_register(scope=SCOPE, name=person.shared_name, value=value)
 
 
-def _apply(name: str, value: Any) -> None:
+def _apply_register(name: str, value: Any) -> None:
     if value is None:
         return
     user: Any = User.objects.select_for_update().filter(username=name).first()
     if user is not None:
-        origin = _origin_of(user)
+        origin = _origin_id(user)
         is_same = origin == value["origin"]
         is_obsolete = services.person_of(user).is_copy or origin in value["removed_origins"]
         Person.objects.filter(user=user).update(shared_name="")
@@ -144,48 +148,50 @@ def _apply(name: str, value: Any) -> None:
             Person.objects.filter(user=user).delete()
             user.delete()
         elif not is_same:
-            _forget_former_owner(user, value)
+            _revoke_replaced_access(user, value)
     if value["login"]:
-        _write(user or User(username=name), _decrypt_login(value), value["origin"])
+        _save_user(user or User(username=name), _decrypt_login(value), value["origin"])
 
 
-def _forget_former_owner(user: Any, value: Value) -> None:
+def _revoke_replaced_access(user: Any, value: Value) -> None:
     """Keep the tokens of scripts only where an admin has merged two people of the same role."""
-    before, after = _login_of(user)["rights"], _decrypt_login(value)["rights"]
-    if not value["replaces"] or any(before[name] != after[name] for name in (*RIGHTS, "groups")):
+    before, after = _login_data(user)["rights"], _decrypt_login(value)["rights"]
+    if not value["replaces"] or any(
+        before[name] != after[name] for name in (*PERMISSION_FIELDS, "groups")
+    ):
         user.api_tokens.all().delete()
     user.socialaccount_set.all().delete()
     user.user_permissions.clear()
 
 
-def _write(user: Any, login: Value, origin: str) -> None:
+def _save_user(user: Any, login: Value, origin: str) -> None:
     rights, person = login["rights"], services.person_of(user)
     person.is_copy |= user.pk is None
-    for field in (*RIGHTS, *DETAILS):
+    for field in (*PERMISSION_FIELDS, *PROFILE_FIELDS):
         setattr(user, field, {**login, **rights}[field])
     user.save()
     user.groups.remove(*Group.objects.filter(name__in=ROLES))
     user.groups.add(*Group.objects.filter(name__in=rights["groups"]))
     user.authenticator_set.exclude(type__in=login["factors"]).delete()
     for kind, data in login["factors"].items():
-        sealed = _convert_secrets(data, services.seal_factor)
+        sealed = _convert_secrets(data, services.encrypt_factor)
         user.authenticator_set.update_or_create(type=kind, defaults={"data": sealed})
     person.user, person.needs_second_factor = user, rights["needs_second_factor"]
     person.shared_name, person.origin = user.username, origin
-    person.digest = _digest(_login_of(user))
+    person.digest = _digest(_login_data(user))
     person.save()
 
 
-def _login_of(user: Any) -> dict[str, Any]:
-    rights = {field: getattr(user, field) for field in RIGHTS}
+def _login_data(user: Any) -> dict[str, Any]:
+    rights = {field: getattr(user, field) for field in PERMISSION_FIELDS}
     rights["groups"] = sorted(group.name for group in user.groups.all() if group.name in ROLES)
     rights["needs_second_factor"] = services.person_of(user).needs_second_factor
     factors = {
-        row.type: _convert_secrets(row.data, services.unseal_factor)
+        row.type: _convert_secrets(row.data, services.decrypt_factor)
         for row in user.authenticator_set.all()
     }
     return {
-        **{field: getattr(user, field) for field in DETAILS},
+        **{field: getattr(user, field) for field in PROFILE_FIELDS},
         "rights": rights,
         "factors": factors,
     }
@@ -197,7 +203,7 @@ def _convert_secrets(data: Value, convert: Callable[[str], str]) -> dict[str, An
     }
 
 
-def _origin_of(user: User) -> str:
+def _origin_id(user: User) -> str:
     """Return the id that distinguishes people of the same name.
 
     First admins made from the same settings are one person.

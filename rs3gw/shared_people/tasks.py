@@ -9,4 +9,4 @@ from rs3gw.shared_people import people_registers
 )
 def share_people(**_: object) -> None:
     """Send changes of people and their logins to the other nodes."""
-    people_registers.share()
+    people_registers.publish_changes()

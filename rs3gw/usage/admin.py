@@ -27,7 +27,7 @@ COLUMNS = {
 
 @page("usage/", "usage")
 @permission_required("storage.view_bucket", raise_exception=True)
-def show(request: HttpRequest) -> HttpResponse:
+def usage_page(request: HttpRequest) -> HttpResponse:
     query, today = request.GET.dict(), clock.utcnow().date()
     days = str(query["days"]) if query.get("days") in PERIODS else "30"
     column = str(query["show"]) if query.get("show") in COLUMNS else "size_bytes"
@@ -46,25 +46,25 @@ def show(request: HttpRequest) -> HttpResponse:
         "shown": column,
         "periods": PERIODS,
         "columns": COLUMNS,
-        "rows": [(row[report.by], _cells(row)) for row in rows[:ROWS_SHOWN]],
+        "rows": [(row[report.by], _table_cells(row)) for row in rows[:ROWS_SHOWN]],
         "hidden_count": max(0, len(rows) - ROWS_SHOWN),
-        "totals": _cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
-        "chart": _chart(report, column),
+        "totals": _table_cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
+        "chart": _bar_chart(report, column),
         "csv_query": urlencode({k: v for k, v in asdict(report).items() if v is not None}),
     }
     return respond(request, "usage/usage.html", context)
 
 
-def _text(name: str, number: int) -> str:
+def _format_number(name: str, number: int) -> str:
     sign = "+" if name == "growth_bytes" and number > 0 else ""
     return sign + (format_bytes(number) if "bytes" in name else f"{number:,}")
 
 
-def _cells(row: dict[str, int]) -> list[tuple[str, str]]:
-    return [(label, _text(name, row[name])) for name, label in COLUMNS.items()]
+def _table_cells(row: dict[str, int]) -> list[tuple[str, str]]:
+    return [(label, _format_number(name, row[name])) for name, label in COLUMNS.items()]
 
 
-def _chart(report: Report, name: str) -> dict[str, Any]:
+def _bar_chart(report: Report, name: str) -> dict[str, Any]:
     """Return a bar for each day, in a box that is 100 high."""
     values = report.by_day(name)
     top, bottom = max([0, *values.values()]), min([0, *values.values()])
@@ -74,10 +74,10 @@ def _chart(report: Report, name: str) -> dict[str, Any]:
             "x": (day - report.since).days,
             "y": f"{(top - max(0, value)) * scale:.2f}",
             "height": f"{abs(value) * scale:.2f}",
-            "text": f"{day}: {_text(name, value)}",
+            "text": f"{day}: {_format_number(name, value)}",
             "is_negative": value < 0,
         }
         for day, value in values.items()
     ]
-    ends = {"top": _text(name, top), "bottom": _text(name, bottom)}
+    ends = {"top": _format_number(name, top), "bottom": _format_number(name, bottom)}
     return {"label": COLUMNS[name], "bars": bars, **ends}

@@ -21,7 +21,7 @@ from rs3gw.storage import commit, selectors
 from rs3gw.usage import spool
 from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
 
-KEPT_DAYS = 800
+RETENTION_DAYS = 800
 PAGE_ROWS = 1000
 FETCH_SECONDS_MAX = 5.0
 _FIELDS = (*KEY_FIELDS, *TRAFFIC_FIELDS, *SIZE_FIELDS)
@@ -48,28 +48,28 @@ USAGE = Endpoint(
 
 def update() -> None:
     today = clock.utcnow().date()
-    with spool.alone(spool.TRAFFIC) as is_alone:
+    with spool.try_lock(spool.TRAFFIC) as is_alone:
         if not is_alone:
             return
-        with spool.taken(spool.TRAFFIC) as counts:
+        with spool.consume(spool.TRAFFIC) as counts:
             if counts:
                 commit.run(partial(_add_traffic, counts))
         for peer in cluster.routable():
             if peer.node_id != identity.load().node_id:
-                _fetch(peer, today)
+                _fetch_from_peer(peer, today)
         for row in _changed_sizes(today):
-            commit.run(partial(_replace, row))
-        old = UsageDay.objects.filter(day__lt=today - timedelta(KEPT_DAYS))
+            commit.run(partial(_replace_row, row))
+        old = UsageDay.objects.filter(day__lt=today - timedelta(RETENTION_DAYS))
         if old.exists():
             commit.run(old.delete)
 
 
-def _stored(row: dict[str, Any]) -> Any:
+def _query_by_key(row: dict[str, Any]) -> Any:
     return UsageDay.objects.filter(**{name: row[name] for name in KEY_FIELDS})
 
 
-def _replace(row: dict[str, Any]) -> None:
-    _stored(row).delete()
+def _replace_row(row: dict[str, Any]) -> None:
+    _query_by_key(row).delete()
     UsageDay.objects.create(**row)
 
 
@@ -80,8 +80,8 @@ def _add_traffic(counts: list[Any]) -> None:
         sums[day, identity.load().actor, bucket, user].update(added)
     for key, traffic in sums.items():
         row = dict(zip(KEY_FIELDS, key, strict=True))
-        traffic.update(_stored(row).values(*TRAFFIC_FIELDS).first())
-        _replace({**row, **traffic})
+        traffic.update(_query_by_key(row).values(*TRAFFIC_FIELDS).first())
+        _replace_row({**row, **traffic})
 
 
 def _changed_sizes(today: date) -> list[dict[str, Any]]:
@@ -113,7 +113,7 @@ def _changed_sizes(today: date) -> list[dict[str, Any]]:
 
 
 @serve(USAGE)
-def answer_peer(_: Caller, query: UsageQuery) -> UsagePage:
+def handle_usage_request(_: Caller, query: UsageQuery) -> UsagePage:
     """Return the rows after an id, or from the start if that id belongs to an earlier disk."""
     source = identity.load().actor
     after = query.get("after", 0) if query.get("source") == str(source) else 0
@@ -121,7 +121,7 @@ def answer_peer(_: Caller, query: UsageQuery) -> UsagePage:
     return {"source": source, "rows": [dict(row) for row in rows[:PAGE_ROWS]]}
 
 
-def _fetch(peer: NodeInfo, today: date) -> None:
+def _fetch_from_peer(peer: NodeInfo, today: date) -> None:
     cursor = PeerCursor.objects.filter(node_id=peer.node_id).first()
     cursor = cursor or PeerCursor(node_id=peer.node_id)
     deadline = clock.monotonic() + FETCH_SECONDS_MAX
@@ -135,7 +135,7 @@ def _fetch(peer: NodeInfo, today: date) -> None:
             return
         for row in page["rows"]:
             if _is_newer(row, today):
-                commit.run(partial(_replace, {name: row[name] for name in _FIELDS}))
+                commit.run(partial(_replace_row, {name: row[name] for name in _FIELDS}))
         cursor.source, cursor.row_id = page["source"], page["rows"][-1]["id"]
         commit.run(cursor.save)
 
@@ -143,5 +143,5 @@ def _fetch(peer: NodeInfo, today: date) -> None:
 def _is_newer(row: dict[str, Any], today: date) -> bool:
     if row["source"] == SIZES:
         # Each node measures sizes itself, and takes those of days that it has missed.
-        return row["day"] < today.isoformat() and not _stored(row).exists()
-    return not _stored(row).filter(requests__gte=row["requests"]).exists()
+        return row["day"] < today.isoformat() and not _query_by_key(row).exists()
+    return not _query_by_key(row).filter(requests__gte=row["requests"]).exists()

@@ -24,16 +24,16 @@ logger = logging.getLogger(__name__)
 TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
 FLUSH_SECONDS = 5.0
 FILES_MAX = 5000
-TAKEN_BYTES_MAX = 32 * 2**20
+CONSUME_BYTES_MAX = 32 * 2**20
 # Limits the log lines that one process buffers between flushes.
-HELD_BYTES_MAX = 64 * 2**20
+BUFFER_BYTES_MAX = 64 * 2**20
 
 _lock = threading.Lock()
 _counts: dict[tuple[str, str], list[int]] = process_state.resettable({})
 
 
 @dataclass
-class _Lines:
+class _LineBuffer:
     """Lines with the names of their buckets, and how many did not fit."""
 
     held: list[tuple[str, str]] = field(default_factory=list)
@@ -41,7 +41,7 @@ class _Lines:
     dropped: int = 0
 
 
-_lines = _Lines()
+_lines = _LineBuffer()
 
 
 @process_state.on_reset
@@ -49,31 +49,31 @@ def _reset() -> None:
     _lines.held, _lines.size_bytes, _lines.dropped = [], 0, 0
 
 
-def count(bucket: str, user: str, bytes_in: int, bytes_out: int) -> None:
+def count_request(bucket: str, user: str, bytes_in: int, bytes_out: int) -> None:
     """Count one request; `user` is "" for an anonymous one."""
     with _lock:
         sums = _counts.get((bucket, user))
         if sums is None:
-            _flush_later()
+            _schedule_flush()
             sums = _counts[bucket, user] = [0, 0, 0]
         sums[0] += 1
         sums[1] += bytes_in
         sums[2] += bytes_out
 
 
-def log(lines: list[tuple[str, str]]) -> None:
+def buffer_log_lines(lines: list[tuple[str, str]]) -> None:
     """Buffer access log lines, each with the name of its bucket."""
     size_bytes = sum(len(line) for _, line in lines)
     with _lock:
-        _flush_later()
-        if _lines.size_bytes + size_bytes > HELD_BYTES_MAX:
+        _schedule_flush()
+        if _lines.size_bytes + size_bytes > BUFFER_BYTES_MAX:
             _lines.dropped += len(lines)
         else:
             _lines.held += lines
             _lines.size_bytes += size_bytes
 
 
-def _flush_later() -> None:
+def _schedule_flush() -> None:
     """Start the flush timer, unless buffered data has already started it."""
     if not (_counts or _lines.held or _lines.dropped):
         timer = threading.Timer(FLUSH_SECONDS, flush)
@@ -92,11 +92,11 @@ def flush() -> None:
         _lines.held, _lines.size_bytes, _lines.dropped = [], 0, 0
     if dropped:
         logger.warning("%d access log lines were dropped: too many in a few seconds", dropped)
-    put(TRAFFIC, counts)
-    put(ACCESS_LOGS, lines)
+    write_batch(TRAFFIC, counts)
+    write_batch(ACCESS_LOGS, lines)
 
 
-def put(kind: str, items: list[Any]) -> None:
+def write_batch(kind: str, items: list[Any]) -> None:
     if not items:
         return
     try:
@@ -114,8 +114,8 @@ def put(kind: str, items: list[Any]) -> None:
 
 
 @contextmanager
-def taken(kind: str) -> Iterator[list[Any]]:
-    """Yield the oldest items, and delete them unless the caller fails. Call it inside `alone`."""
+def consume(kind: str) -> Iterator[list[Any]]:
+    """Yield the oldest items, and delete them unless the caller fails. Hold `try_lock` for it."""
     items: list[Any] = []
     paths, size_bytes = [], 0
     for path in sorted(_folder(kind).glob("*.json")):
@@ -125,7 +125,7 @@ def taken(kind: str) -> Iterator[list[Any]]:
             items += json.loads(data)
         paths.append(path)
         size_bytes += len(data)
-        if size_bytes > TAKEN_BYTES_MAX:
+        if size_bytes > CONSUME_BYTES_MAX:
             break
     yield items
     for path in paths:
@@ -133,7 +133,7 @@ def taken(kind: str) -> Iterator[list[Any]]:
 
 
 @contextmanager
-def alone(kind: str) -> Iterator[bool]:
+def try_lock(kind: str) -> Iterator[bool]:
     """Try to lock this kind's folder without blocking; yield whether that succeeded."""
     with (_folder(kind) / "lock").open("a") as file:
         try:

@@ -10,9 +10,9 @@ from django.http import HttpResponse
 
 from rs3gw.usage.models import SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, UsageDay
 
-NUMBERS = (*SIZE_FIELDS, *TRAFFIC_FIELDS)
+NUMBER_FIELDS = (*SIZE_FIELDS, *TRAFFIC_FIELDS)
 # These are not added up over time: the last measured day counts.
-LEVELS = ("object_count", "size_bytes")
+GAUGE_FIELDS = ("object_count", "size_bytes")
 Row = dict[str, Any]
 
 
@@ -37,7 +37,8 @@ class Report:
         for period, period_days in periods.items():
             last = Q(day=max(measured.intersection(period_days), default=period_days[-1]))
             sums = {
-                f"sum_{n}": Sum(n, filter=last if n in LEVELS else None, default=0) for n in NUMBERS
+                f"sum_{n}": Sum(n, filter=last if n in GAUGE_FIELDS else None, default=0)
+                for n in NUMBER_FIELDS
             }
             rows = (
                 self._matching_rows()
@@ -45,7 +46,7 @@ class Report:
                 .values_list(self.by)
             )
             for name, *numbers in rows.annotate(**sums).order_by(self.by):
-                named = dict(zip(NUMBERS, map(int, numbers), strict=True))
+                named = dict(zip(NUMBER_FIELDS, map(int, numbers), strict=True))
                 result.append({"period": period, self.by: name, **named})
         return result
 
@@ -66,7 +67,7 @@ class Report:
         response = HttpResponse(content_type="text/csv; charset=utf-8")
         name = f"usage-by-{self.by}-{self.since}-{self.until}.csv"
         response["Content-Disposition"] = f'attachment; filename="{name}"'
-        writer = csv.DictWriter(response, ["period", self.by, *NUMBERS])
+        writer = csv.DictWriter(response, ["period", self.by, *NUMBER_FIELDS])
         writer.writeheader()
         for row in self.rows(step):
             if row[self.by].startswith(tuple("=+-@")):

@@ -90,7 +90,7 @@ def test_alert_rule_preview_updates_while_editing(alarmed, open_page):
     page.fill("#id_threshold", "2m")
     page.get_by_role("button", name="Save").click()
     page.locator(".messagelist", has_text="Saved “Changes arrive late”").wait_for()
-    assert selectors.rule_of("Rs3gwReplicationLate").threshold == 120
+    assert selectors.get_rule("Rs3gwReplicationLate").threshold == 120
 
 
 def test_alert_is_muted_and_mute_is_undone(alarmed, open_page):
@@ -100,7 +100,7 @@ def test_alert_is_muted_and_mute_is_undone(alarmed, open_page):
     page.locator(".firing li", has_text="Unmute").wait_for()
     page.locator("#toasts .undo").click()
     page.locator("#toasts", has_text="Unmuted").wait_for()
-    assert not selectors.rule_of("Rs3gwDiskFull").muted_until
+    assert not selectors.get_rule("Rs3gwDiskFull").muted_until
 
 
 def test_healthy_node_shows_no_alerts(node, open_page):

@@ -7,7 +7,7 @@ from cluster import selectors as cluster
 from cluster.models import Node
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.notifications import targets
-from rs3gw.notifications.delivery import take_turn
+from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -63,7 +63,7 @@ def test_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page):
     targets.save("thumbnails", {"is_enabled": True}, author="")
     add_target_and_remove_its_token(page, check)
     NotificationTarget.objects.filter(name="thumbnails").update(sent_early=1200, recovered=3)
-    take_turn("thumbnails")
+    deliver_to_target("thumbnails")
     page.goto("/admin/notifications/")
     check("full")
     page.get_by_role("button", name="Send a test to thumbnails").click()

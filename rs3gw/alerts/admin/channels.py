@@ -18,18 +18,18 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import page, redirect_back, respond
 
-CHANGE = "alerts.change_alertchannel"
+CHANGE_PERMISSION = "alerts.change_alertchannel"
 TITLES = {ChannelKind.WEBHOOK: "New webhook", ChannelKind.MAIL: "New mail channel"}
 
 
 @page("alerts/channel/", "alert-channel")
-@permission_required(CHANGE, raise_exception=True)
-def edit(request: HttpRequest) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def edit_channel(request: HttpRequest) -> HttpResponse:
     channel = _channel_in_query(request)
     kind = channel.kind if channel else request.GET.get("kind", ChannelKind.WEBHOOK)
     if kind not in TITLES:
         raise Http404("There is no such channel type.")
-    form = _form(request.POST or None, kind, channel)
+    form = _channel_form(request.POST or None, kind, channel)
     if request.method == "POST" and form.is_valid():
         name = channel.name if channel else form.cleaned_data.pop("name")
         try:
@@ -40,10 +40,10 @@ def edit(request: HttpRequest) -> HttpResponse:
         except AlertError as error:
             add_error(form, error)
         else:
-            if kind == ChannelKind.MAIL and not mail.is_set_up():
+            if kind == ChannelKind.MAIL and not mail.is_configured():
                 messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
                 return redirect("admin:mail-server")
-            return after_saving(request, name, secret, "admin:alerts")
+            return response_after_save(request, name, secret, "admin:alerts")
     title = channel.name if channel else TITLES[ChannelKind(kind)]
     context = {"title": title, "form": form, "channel": channel}
     return respond(request, "alerts/channel.html", context)
@@ -53,12 +53,12 @@ def _channel_in_query(request: HttpRequest) -> AlertChannel | None:
     if "channel" not in request.GET:
         return None
     try:
-        return selectors.channel_of(request.GET["channel"])
+        return selectors.get_channel(request.GET["channel"])
     except NoSuchAlert as error:
         raise Http404(error.message) from None
 
 
-def _form(data: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
+def _channel_form(data: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
     """Return the form of a channel, without its stored address and secret."""
     form_class = MailForm if kind == ChannelKind.MAIL else WebhookForm
     if channel is None:
@@ -73,7 +73,9 @@ def _form(data: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
     return form
 
 
-def after_saving(request: HttpRequest, name: str, secret: str, next_page: str) -> HttpResponse:
+def response_after_save(
+    request: HttpRequest, name: str, secret: str, next_page: str
+) -> HttpResponse:
     """Go to the next page; show a secret first if one was generated."""
     if not secret:
         messages.success(request, f"Saved {name}. Send a test to see whether it works.")
@@ -89,8 +91,8 @@ def after_saving(request: HttpRequest, name: str, secret: str, next_page: str) -
 
 @page("alerts/channel/<str:action>/", "alert-channel-action")
 @require_POST
-@permission_required(CHANGE, raise_exception=True)
-def act(request: HttpRequest, action: str) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def channel_action(request: HttpRequest, action: str) -> HttpResponse:
     name = request.POST.get("channel", "")
     try:
         if action == "test":
@@ -108,9 +110,9 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
 
 
 @page("alerts/mail/", "mail-server")
-@permission_required(CHANGE, raise_exception=True)
-def mail_server(request: HttpRequest) -> HttpResponse:
-    author, saved = request.user.get_username(), mail.saved()
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def edit_mail_server(request: HttpRequest) -> HttpResponse:
+    author, saved = request.user.get_username(), mail.saved_settings()
     here = request.build_absolute_uri(reverse("admin:index"))
     form = MailServerForm(request.POST or None, initial=saved or {"admin_url": here})
     try:
@@ -126,7 +128,7 @@ def mail_server(request: HttpRequest) -> HttpResponse:
     except Rs3gwError as error:
         form.add_error(getattr(error, "field", None), error.message)
     intro = "Every node of this region sends its alerts through this server."
-    if not saved and mail.is_set_up():
+    if not saved and mail.is_configured():
         intro += " Until you save a server, the nodes use the server in RS3GW_SMTP_URL."
     context = {"title": "Mail server", "intro": intro, "form": form, "is_removable": bool(saved)}
     return respond(request, "console/form.html", context)

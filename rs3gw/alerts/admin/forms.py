@@ -13,7 +13,12 @@ from rs3gw.common import typed_values
 from rs3gw.common.units import exact_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
 
-MUTES = ((3600, "1 hour"), (8 * 3600, "8 hours"), (86_400, "1 day"), (7 * 86_400, "7 days"))
+MUTE_DURATIONS = (
+    (3600, "1 hour"),
+    (8 * 3600, "8 hours"),
+    (86_400, "1 day"),
+    (7 * 86_400, "7 days"),
+)
 
 
 class AmountField(NumberField):

@@ -13,7 +13,7 @@ from django.utils.http import urlencode
 from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.alerts import selectors, services
-from rs3gw.alerts.admin.forms import MUTES, RuleForm, add_error
+from rs3gw.alerts.admin.forms import MUTE_DURATIONS, RuleForm, add_error
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.measures import format_value
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
@@ -24,45 +24,45 @@ from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
 
-CHANGE = "alerts.change_alertrule"
+CHANGE_PERMISSION = "alerts.change_alertrule"
 EPISODES_SHOWN = 8
 
 
 @page("alerts/", "alerts")
 @require_safe
-def show(request: HttpRequest) -> HttpResponse:
+def alerts_page(request: HttpRequest) -> HttpResponse:
     rules = selectors.rules()
-    firing = selectors.firing(rules)
+    firing = selectors.firing_alerts(rules)
     context = {
         "title": "Alerts",
         "firing": firing,
-        "ended": selectors.ended(rules),
-        "rules": selectors.states(rules, firing),
+        "ended": selectors.ended_alerts(rules),
+        "rules": selectors.rule_states(rules, firing),
         "channels": selectors.channel_states(),
-        "is_watching": selectors.is_watching(),
+        "is_watching": selectors.has_recent_measurements(),
     }
     return respond(request, "alerts/alerts.html", context, live=("firing", "rules", "channels"))
 
 
 @page("alerts/rule/", "alert-rule")
-def edit(request: HttpRequest) -> HttpResponse:
+def edit_rule(request: HttpRequest) -> HttpResponse:
     rule = _rule_in_query(request)
     form = RuleForm(request.POST or None, rule=rule)
     if request.method == "POST":
-        if not request.user.has_perm(CHANGE):
+        if not request.user.has_perm(CHANGE_PERMISSION):
             raise PermissionDenied
-        if form.is_valid() and _save(request, form):
+        if form.is_valid() and _save_rule(request, form):
             return redirect("admin:alerts")
-    state = rule and selectors.states([rule], [])[0]
+    state = rule and selectors.rule_states([rule], [])[0]
     context = {
         "title": rule.title if rule else "New rule",
         "form": form,
         "rule": rule,
         "state": state,
-        "mutes": MUTES,
+        "mutes": MUTE_DURATIONS,
         "mute_until": MuteForm()["until"],
-        "may_change": request.user.has_perm(CHANGE),
-        **_preview(form),
+        "may_change": request.user.has_perm(CHANGE_PERMISSION),
+        **_preview_context(form),
     }
     return respond(request, "alerts/rule.html", context)
 
@@ -71,12 +71,12 @@ def _rule_in_query(request: HttpRequest) -> Rule | None:
     if "rule" not in request.GET:
         return None
     try:
-        return selectors.rule_of(request.GET["rule"])
+        return selectors.get_rule(request.GET["rule"])
     except NoSuchAlert as error:
         raise Http404(error.message) from None
 
 
-def _save(request: HttpRequest, form: RuleForm) -> bool:
+def _save_rule(request: HttpRequest, form: RuleForm) -> bool:
     rule = form.to_rule()
     try:
         if form.rule is None and rule.name in {known.name for known in selectors.rules()}:
@@ -91,13 +91,13 @@ def _save(request: HttpRequest, form: RuleForm) -> bool:
 
 @page("alerts/preview/", "alert-preview")
 @require_POST
-def preview(request: HttpRequest) -> HttpResponse:
+def preview_rule(request: HttpRequest) -> HttpResponse:
     """Show what the rule in a half-filled form would have done."""
     form = RuleForm(request.POST, rule=_rule_in_query(request))
-    return render(request, "alerts/_preview.html", _preview(form))
+    return render(request, "alerts/_preview.html", _preview_context(form))
 
 
-def _preview(form: RuleForm) -> dict[str, Any]:
+def _preview_context(form: RuleForm) -> dict[str, Any]:
     rule = form.rule
     if form.is_bound:
         # A new rule may not have its name yet.
@@ -132,8 +132,8 @@ class MuteForm(forms.Form):
 
 @page("alerts/mute/", "alert-mute")
 @require_POST
-@permission_required(CHANGE, raise_exception=True)
-def mute(request: HttpRequest) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def mute_rule(request: HttpRequest) -> HttpResponse:
     """Mute a rule, or unmute it; the buttons send `mute=RULE:SECONDS`, the form its fields."""
     name, _, seconds = request.POST.get("mute", "").partition(":")
     form = MuteForm({"rule": name, "seconds": seconds} if name else request.POST)
@@ -162,8 +162,8 @@ def mute(request: HttpRequest) -> HttpResponse:
 
 @page("alerts/remove/", "alert-remove")
 @require_POST
-@permission_required(CHANGE, raise_exception=True)
-def remove(request: HttpRequest) -> HttpResponse:
+@permission_required(CHANGE_PERMISSION, raise_exception=True)
+def remove_rule(request: HttpRequest) -> HttpResponse:
     """Delete a custom rule, or reset a built-in one to its default."""
     name = request.POST.get("rule", "")
     try:

@@ -18,15 +18,15 @@ from rs3gw.alerts.api.serializers import (
     MailServerSerializer,
     SavedAlertChannelSerializer,
 )
-from rs3gw.alerts.core.alert_rules import check, make_rule
+from rs3gw.alerts.core.alert_rules import make_rule, validate_rule
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 
 
-def _state_of(name: str) -> selectors.RuleState:
-    rule = selectors.rule_of(name)
-    return selectors.states([rule], selectors.firing([rule]))[0]
+def _rule_state(name: str) -> selectors.RuleState:
+    rule = selectors.get_rule(name)
+    return selectors.rule_states([rule], selectors.firing_alerts([rule]))[0]
 
 
 class AlertsView(APIView):
@@ -36,8 +36,8 @@ class AlertsView(APIView):
     def get(self, request: Request) -> object:
         """Return firing alerts of the region, and every rule with its value on this node."""
         rules = selectors.rules()
-        firing = selectors.firing(rules)
-        return {"firing": firing, "rules": selectors.states(rules, firing)}
+        firing = selectors.firing_alerts(rules)
+        return {"firing": firing, "rules": selectors.rule_states(rules, firing)}
 
 
 class PreviewView(APIView):
@@ -47,7 +47,7 @@ class PreviewView(APIView):
     def post(self, request: Request, data: Data) -> object:
         """Return when a rule would have fired on this node in the last seven days."""
         rule = make_rule("preview", data)
-        check(rule)
+        validate_rule(rule)
         periods = selectors.would_have_fired(rule)
         return {"times": len(periods), "episodes": periods}
 
@@ -58,7 +58,7 @@ class RuleView(APIView):
     @operation("alerts_read", answer=AlertRuleStateSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return a rule with its value on this node."""
-        return _state_of(name)
+        return _rule_state(name)
 
     @operation("alerts_save", body=AlertRuleSerializer, answer=AlertRuleStateSerializer)
     def put(self, request: Request, data: Data, name: str) -> object:
@@ -66,7 +66,7 @@ class RuleView(APIView):
         muted_until = {rule.name: rule.muted_until for rule in selectors.rules()}
         rule = make_rule(name, {**data, "muted_until": muted_until.get(name, 0.0)})
         services.save_rule(rule, author=request.user.get_username())
-        return _state_of(name)
+        return _rule_state(name)
 
     @operation("alerts_delete", status=204)
     def delete(self, request: Request, name: str) -> None:
@@ -81,7 +81,7 @@ class MuteView(APIView):
     def post(self, request: Request, data: Data, name: str) -> object:
         """Notify nobody of a rule for a while; it is still watched."""
         services.mute(name, seconds=data["seconds"], author=request.user.get_username())
-        return _state_of(name)
+        return _rule_state(name)
 
 
 class ChannelsView(APIView):
@@ -128,7 +128,7 @@ class MailServerView(APIView):
 
     def get(self, request: Request) -> Response:
         """Return the mail server that was saved for the region, without its password."""
-        if not (saved := mail.saved()):
+        if not (saved := mail.saved_settings()):
             raise NoSuchAlert("No mail server was saved for this region.")
         return Response(saved)
 
@@ -137,7 +137,7 @@ class MailServerView(APIView):
         form = MailServerSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         mail.save(form.validated_data, author=request.user.get_username())
-        return Response(mail.saved())
+        return Response(mail.saved_settings())
 
     def delete(self, request: Request) -> Response:
         """Remove the saved mail server; RS3GW_SMTP_URL applies again."""

@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 from typing import Any
 
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.decisions import Notification, Standing, Step
+from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
 from rs3gw.alerts.core.measures import format_value
 
 # A message that could not be delivered for this long expires.
-KEPT_SECONDS = 86_400.0
+RETRY_PERIOD_SECONDS = 86_400.0
 RETRY_SECONDS = 15.0
 RETRY_SECONDS_MAX = 900.0
 ID_DIGITS = 32
@@ -22,17 +22,17 @@ _PREFIXES = {
 }
 
 
-def sentence(rule: Rule, state: Standing) -> str:
+def alert_text(rule: Rule, state: AlertState) -> str:
     value = format_value(rule.measure_spec.unit, state.value)
     return rule.measure_spec.sentence.format(node=state.node, about=state.about, value=value)
 
 
-def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any]:
+def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> dict[str, Any]:
     """Return the message about a transition; `origin` says when and where it was written."""
     state, notification = step.state, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_PREFIXES[notification]}{sentence(rule, state)}",
+        "text": f"{_PREFIXES[notification]}{alert_text(rule, state)}",
         **origin,
         "alert": {
             "rule": rule.name,
@@ -50,7 +50,7 @@ def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any
     }
 
 
-def message_id(channel: str, step: Step) -> str:
+def message_id(channel: str, step: Transition) -> str:
     """Return the id of a message. The same message has the same id on every attempt."""
     state = step.state
     times = (f"{state.since:.3f}", f"{step.notified_before:.3f}")

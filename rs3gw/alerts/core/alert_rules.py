@@ -11,8 +11,8 @@ from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, format_value
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common.units import exact_duration
 
-NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
-NAME_ALLOWED = (
+NAME_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
+NAME_ERROR = (
     "Use 1 to 63 letters, digits, dots, hyphens and underscores; begin with a letter or digit."
 )
 TITLE_CHARS_MAX = 120
@@ -84,10 +84,10 @@ def make_rule(name: str, values: Mapping[str, Any]) -> Rule:
     return Rule(**fields)
 
 
-def check(rule: Rule) -> None:
+def validate_rule(rule: Rule) -> None:
     """Raise `AlertError` if a rule is invalid."""
-    if not NAME.fullmatch(rule.name):
-        raise AlertError(NAME_ALLOWED, "name")
+    if not NAME_PATTERN.fullmatch(rule.name):
+        raise AlertError(NAME_ERROR, "name")
     if not rule.title.strip() or len(rule.title) > TITLE_CHARS_MAX or not rule.title.isprintable():
         raise AlertError(f"A title has 1 to {TITLE_CHARS_MAX} visible characters.", "title")
     if rule.measure not in MEASURES:

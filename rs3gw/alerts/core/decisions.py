@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.episodes import Span, episodes
+from rs3gw.alerts.core.episodes import Span, firing_episodes
 
 Key = tuple[str, str]
 
@@ -17,7 +17,7 @@ class Notification(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
+class AlertState:
     """An alert that fires or fired, as all nodes of the region know it.
 
     Attributes:
@@ -41,16 +41,16 @@ class Standing:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class Transition:
     """A change of an alert, and the notification that is due because of it, if any."""
 
-    state: Standing
+    state: AlertState
     notification: Notification | None = None
     notified_before: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class EvaluationInput:
     """The input of a rule evaluation.
 
     Attributes:
@@ -65,10 +65,10 @@ class Facts:
     rules: Sequence[Rule]
     with_channels: Collection[str]
     spans: Mapping[Key, Sequence[Span]]
-    states: Sequence[Standing]
+    states: Sequence[AlertState]
 
 
-def decide(facts: Facts, now: float) -> list[Step]:
+def evaluate_rules(facts: EvaluationInput, now: float) -> list[Transition]:
     """Return the changes of alerts that are due now.
 
     Each node evaluates its own alerts. One node evaluates those of the region, and of nodes
@@ -84,41 +84,45 @@ def decide(facts: Facts, now: float) -> list[Step]:
         alerting = {about for name, where, about in firing if (name, where) == (rule.name, node)}
         for about in sorted(measured | alerting):
             spans = facts.spans.get((rule.measure, about), ())
-            quiet = Standing(rule=rule.name, node=node, about=about, since=now, ended_at=now)
+            quiet = AlertState(rule=rule.name, node=node, about=about, since=now, ended_at=now)
             previous = firing.get((rule.name, node, about), quiet)
-            step = _next_step(
+            step = _next_transition(
                 rule, spans, previous, now, may_notify=rule.name in facts.with_channels
             )
             if step is not None:
                 steps.append(step)
-    return [*steps, *_orphans(facts, firing.values(), now)]
+    return [*steps, *_end_orphaned_alerts(facts, firing.values(), now)]
 
 
-def _next_step(
-    rule: Rule, spans: Sequence[Span], previous: Standing, now: float, *, may_notify: bool
-) -> Step | None:
-    periods = episodes(rule, spans, now, firing_since=previous.since if previous.fires else None)
+def _next_transition(
+    rule: Rule, spans: Sequence[Span], previous: AlertState, now: float, *, may_notify: bool
+) -> Transition | None:
+    periods = firing_episodes(
+        rule, spans, now, firing_since=previous.since if previous.fires else None
+    )
     may_notify = may_notify and now >= rule.muted_until
     if not periods or periods[-1].ended_at is not None:
         if not previous.fires:
             return None
         notification = Notification.RESOLVED if may_notify and previous.told_at else None
-        return Step(replace(previous, ended_at=now), notification, previous.told_at)
+        return Transition(replace(previous, ended_at=now), notification, previous.told_at)
     state = replace(previous, since=periods[-1].since, ended_at=0.0, value=spans[-1].value)
-    notification = _due(rule, state, now) if may_notify else None
+    notification = _due_notification(rule, state, now) if may_notify else None
     if notification is not None:
-        return Step(replace(state, told_at=now), notification, state.told_at)
-    return None if previous.fires else Step(state)
+        return Transition(replace(state, told_at=now), notification, state.told_at)
+    return None if previous.fires else Transition(state)
 
 
-def _due(rule: Rule, state: Standing, now: float) -> Notification | None:
+def _due_notification(rule: Rule, state: AlertState, now: float) -> Notification | None:
     if not state.told_at:
         return Notification.FIRES
     is_due = rule.repeat_seconds and now - state.told_at >= rule.repeat_seconds
     return Notification.STILL_FIRES if is_due else None
 
 
-def _orphans(facts: Facts, firing: Collection[Standing], now: float) -> Iterator[Step]:
+def _end_orphaned_alerts(
+    facts: EvaluationInput, firing: Collection[AlertState], now: float
+) -> Iterator[Transition]:
     """End alerts that no node evaluates any more, without a notification.
 
     Their node was removed, or their rule was disabled, or it now watches the region instead of each
@@ -133,4 +137,4 @@ def _orphans(facts: Facts, firing: Collection[Standing], now: float) -> Iterator
             facts.reports_for_region and (is_gone or not state.node)
         )
         if is_responsible and (is_gone or (state.rule, not state.node) not in watched):
-            yield Step(replace(state, ended_at=now))
+            yield Transition(replace(state, ended_at=now))

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from rs3gw.alerts.core.alert_rules import Rule
 
 # An alert ends after its value has been low for this long.
-CALM_SECONDS = 60.0
+CLEAR_DELAY_SECONDS = 60.0
 # A gap in the measurements up to this long, such as a restart, does not interrupt a high value.
 GAP_SECONDS = 180.0
 
@@ -34,7 +34,7 @@ class Episode:
     ended_at: float | None = None
 
 
-def episodes(
+def firing_episodes(
     rule: Rule, spans: Sequence[Span], now: float, *, firing_since: float | None = None
 ) -> list[Episode]:
     """Return when a rule fired, the oldest first.
@@ -49,7 +49,7 @@ def episodes(
     ends_at: float | None = None  # When the alert ends if the value stays low.
     for span in spans:
         if span.value <= rule.clears_at:
-            high, ends_at = None, ends_at or span.since + CALM_SECONDS
+            high, ends_at = None, ends_at or span.since + CLEAR_DELAY_SECONDS
             continue
         if firing_since is not None and ends_at and ends_at < span.since:
             ended.append(Episode(firing_since, ends_at))

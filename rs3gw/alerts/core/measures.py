@@ -231,7 +231,7 @@ _TWO_DIGITS = 100.0
 _SECONDS_MIN = 5.0
 
 
-def rounded(measure: Measure, value: float) -> float:
+def round_down(measure: Measure, value: float) -> float:
     """Round a value down to two digits, so that small changes need no row.
 
     Seconds below 5 become 0. Rounding down keeps rules from firing early.

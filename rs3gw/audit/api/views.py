@@ -47,4 +47,4 @@ class AuditViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):
     @action(detail=False, methods=["get"], pagination_class=None)
     def check(self, request: Request) -> Response:
         """Check the whole log for changed or missing entries."""
-        return Response(FindingSerializer(services.check()).data)
+        return Response(FindingSerializer(services.verify_chain()).data)

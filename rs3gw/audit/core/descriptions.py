@@ -8,7 +8,7 @@ from rs3gw.common.units import exact_duration, exact_rate, exact_size
 
 Change = Mapping[str, Any]
 SHOWN_MAX = 3
-_STEPS = {"login": "Login", "logout": "Logout", "token": "Login for a token"}
+_LOGIN_ACTIONS = {"login": "Login", "logout": "Logout", "token": "Login for a token"}
 _NAMES = {
     "bucketreplicationconfig": "rule",
     "replicationgrant": "grant",
@@ -23,7 +23,18 @@ _NAMES = {
     "sealed": "secret",
     "bytes_per_second": "limit",
 }
-_FOLDERS = {"", "admin", "api", "auth", "replication", "storage", "cluster", "s3", "steer", "totp"}
+_IGNORED_PATH_PARTS = {
+    "",
+    "admin",
+    "api",
+    "auth",
+    "replication",
+    "storage",
+    "cluster",
+    "s3",
+    "steer",
+    "totp",
+}
 _BOOKKEEPING = (
     "revision",
     "_since_ms",
@@ -46,10 +57,10 @@ def summary(action: str, changes: Sequence[Change]) -> str:
     method, _, path = action.partition(" ")
     if not path:
         return f"Ran the command {action}"
-    parts = [_NAMES.get(part, part) for part in path.split("/") if part not in _FOLDERS]
+    parts = [_NAMES.get(part, part) for part in path.split("/") if part not in _IGNORED_PATH_PARTS]
     parts += {"GET": ["open"], "DELETE": ["delete"]}.get(method, [])
     text = " › ".join(parts)
-    return _STEPS.get(text, text[:1].upper() + text[1:]) or action
+    return _LOGIN_ACTIONS.get(text, text[:1].upper() + text[1:]) or action
 
 
 def _subject(change: Change) -> str:
@@ -64,32 +75,33 @@ def _verb(change: Change) -> str:
     return "Deleted" if all(value is None for value in after) else "Changed"
 
 
-def rows(changes: Sequence[Change]) -> list[tuple[str, ...]]:
+def change_rows(changes: Sequence[Change]) -> list[tuple[str, ...]]:
     """Return the subject, field, old and new value of all that changed."""
     return [
-        (_subject(change), _label(field), *(_text(field, value) for value in values))
+        (_subject(change), _field_label(field), *(_format_value(field, value) for value in values))
         for change in changes
         for field, values in change["fields"].items()
         if not field.endswith(_BOOKKEEPING)
     ]
 
 
-def _label(field: str) -> str:
+def _field_label(field: str) -> str:
     for unit in ("_bytes_per_second", "_bytes", "_seconds"):
         field = field.removesuffix(unit)
     text = _NAMES.get(field, field).removeprefix("is_").replace("_", " ")
     return text[:1].upper() + text[1:]
 
 
-def _text(field: str, value: Any) -> str:
+def _format_value(field: str, value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, dict):
         return ", ".join(
-            f"{_label(name)}: {_text(name, item) or '–'}" for name, item in value.items()
+            f"{_field_label(name)}: {_format_value(name, item) or '–'}"
+            for name, item in value.items()
         )
     if isinstance(value, list):
-        return "; ".join(_text(field, item) for item in value)
+        return "; ".join(_format_value(field, item) for item in value)
     if value is None or isinstance(value, str):
         return value or ""
     write: Any = next((f for unit, f in _UNITS.items() if field.endswith(unit)), json.dumps)

@@ -60,7 +60,7 @@ class BadField(ValueError):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kind:
+class SectionSchema:
     """The schema of the objects of a section.
 
     Attributes:
@@ -96,7 +96,7 @@ class Kind:
         return {**self.defaults, **dict.fromkeys(self.default_to_name, name)}
 
 
-def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
+def read_document(given: object, kinds: Iterable[SectionSchema]) -> dict[str, dict[str, Fields]]:
     """Return parsed JSON or YAML with normalized values, or raise `BadConfiguration`."""
     known = {kind.section: kind for kind in kinds}
     if not isinstance(given, dict):
@@ -119,7 +119,7 @@ def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, F
 
 
 def _read_section(
-    kind: Kind, objects: Mapping[Any, Any], problems: list[Problem]
+    kind: SectionSchema, objects: Mapping[Any, Any], problems: list[Problem]
 ) -> dict[str, Fields]:
     section: dict[str, Fields] = {}
     for name, given in objects.items():
@@ -132,7 +132,7 @@ def _read_section(
         except (Rs3gwError, ValueError) as error:
             reason = str(error)
             if isinstance(given, dict) and len(problems) < PROBLEMS_MAX:
-                path = _field_at_fault(given, reason, partial(_is_valid, kind, name))
+                path = _find_invalid_field(given, reason, partial(_is_valid, kind, name))
         except RecursionError:
             reason = "values are nested too deeply"
         text = f"{kind.noun} {name}: {reason.rstrip('.')}."
@@ -140,7 +140,7 @@ def _read_section(
     return section
 
 
-def _is_valid(kind: Kind, name: str, given: Fields) -> bool:
+def _is_valid(kind: SectionSchema, name: str, given: Fields) -> bool:
     try:
         _read_object(kind, name, given)
     except (Rs3gwError, ValueError, RecursionError):
@@ -148,7 +148,7 @@ def _is_valid(kind: Kind, name: str, given: Fields) -> bool:
     return True
 
 
-def _field_at_fault(given: Fields, reason: str, is_valid: Callable[[Fields], bool]) -> Path:
+def _find_invalid_field(given: Fields, reason: str, is_valid: Callable[[Fields], bool]) -> Path:
     """Find the invalid field, for checks that only give a reason.
 
     It is a field without which the object is valid, or else one that the reason names.
@@ -162,18 +162,18 @@ def _field_at_fault(given: Fields, reason: str, is_valid: Callable[[Fields], boo
     return tuple(named[:1])
 
 
-def _read_object(kind: Kind, name: object, given: object) -> Fields:
+def _read_object(kind: SectionSchema, name: object, given: object) -> Fields:
     if not isinstance(name, str):
         raise BadField("a name must be text; put it in quotes")
     if not isinstance(given, dict | None):
         raise BadField(f"give one or more of the fields {', '.join(kind.defaults)}")
-    values = typed(given or {}, kind.defaults)
+    values = coerce_fields(given or {}, kind.defaults)
     full = kind.check(name, {**kind.defaults_of(name), **values})
     optional = (kind.kept | kind.create_only | kind.fixed) - values.keys()
     return {key: value for key, value in full.items() if key not in optional}
 
 
-def typed(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
+def coerce_fields(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
     """Return fields with defaults for nulls, and numbers and booleans for text such as `5 GiB`.
 
     Raises:
@@ -186,7 +186,7 @@ def typed(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
             raise BadField(reason, *path, name)
         kind = type(defaults[name])
         try:
-            values[name] = defaults[name] if value is None else _as_kind(name, value, kind)
+            values[name] = defaults[name] if value is None else _coerce_value(name, value, kind)
         except UnreadableField as error:
             raise BadField(str(error), *path, *error.path) from None
         if type(values[name]) is not kind:
@@ -194,13 +194,15 @@ def typed(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
     return values
 
 
-def _as_kind(name: str, value: Any, kind: type) -> Any:
+def _coerce_value(name: str, value: Any, kind: type) -> Any:
     if (kind is int and type(value) is str) or (kind is bool and type(value) in (str, int)):
         return typed_fields.read(name, str(value), kind)
     return typed_fields.with_numbers(name, value)
 
 
-def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
+def write_document(
+    document: Document, kinds: Iterable[SectionSchema]
+) -> dict[str, dict[str, Fields]]:
     """Return a document without the fields that have their default."""
     return {
         kind.section: {
@@ -212,7 +214,7 @@ def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[
     }
 
 
-def _without_defaults(kind: Kind, name: str, fields: Fields) -> Fields:
+def _without_defaults(kind: SectionSchema, name: str, fields: Fields) -> Fields:
     defaults = kind.defaults_of(name)
     keys = [key for key in defaults if key in fields and key not in kind.not_exported]
     return {key: fields[key] for key in keys if fields[key] != defaults[key]}

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from rs3gw.config.core.document import BadConfiguration, Document, Fields, Kind, Problem
+from rs3gw.config.core.document import BadConfiguration, Document, Fields, Problem, SectionSchema
 
 # By section, the objects that another region owns, each with the name of that region.
 Homes = Mapping[str, Mapping[str, str]]
@@ -31,7 +31,7 @@ class Change:
     """
 
     action: Action
-    kind: Kind
+    kind: SectionSchema
     name: str
     before: Fields
     after: Fields
@@ -76,7 +76,7 @@ class Plan:
 def make_plan(
     current: Document,
     wanted: Document,
-    kinds: Sequence[Kind],
+    kinds: Sequence[SectionSchema],
     *,
     is_pruning: bool,
     homes: Homes | None = None,
@@ -100,25 +100,29 @@ def make_plan(
         known, named = current.get(kind.section, {}), wanted.get(kind.section)
         if named is None:
             continue
-        compared = (_compare(kind, name, known.get(name), named[name]) for name in sorted(named))
-        saves += _accounts_first(change for change in compared if change)
+        compared = (
+            _diff_object(kind, name, known.get(name), named[name]) for name in sorted(named)
+        )
+        saves += _referenced_first(change for change in compared if change)
         left_out = sorted(known.keys() - named.keys() - kind.permanent)
         if is_pruning:
-            deletes += _accounts_first(_removal(kind, name, known[name]) for name in left_out)
+            deletes += _referenced_first(_deletion(kind, name, known[name]) for name in left_out)
         else:
             unnamed += [f"{kind.noun} {name}" for name in left_out]
-    changes = _in_order(saves, deletes, kinds)
+    changes = _order_by_dependency(saves, deletes, kinds)
     problems = [
-        *_changes_of_shared(saves, homes or {}),
-        *_changes_of_fixed(saves),
-        *_dangling(current, changes, kinds, homes or {}),
+        *_remote_object_problems(saves, homes or {}),
+        *_immutable_field_problems(saves),
+        *_dangling_references(current, changes, kinds, homes or {}),
     ]
     if problems:
         raise BadConfiguration(problems)
     return Plan(changes=changes, unnamed=tuple(unnamed))
 
 
-def _compare(kind: Kind, name: str, known: Fields | None, wanted: Fields) -> Change | None:
+def _diff_object(
+    kind: SectionSchema, name: str, known: Fields | None, wanted: Fields
+) -> Change | None:
     if known is None:
         after = {**kind.defaults_of(name), **wanted}
         return Change(action=Action.CREATE, kind=kind, name=name, before={}, after=after)
@@ -129,11 +133,11 @@ def _compare(kind: Kind, name: str, known: Fields | None, wanted: Fields) -> Cha
     return Change(action=Action.CHANGE, kind=kind, name=name, before=known, after=after)
 
 
-def _removal(kind: Kind, name: str, known: Fields) -> Change:
+def _deletion(kind: SectionSchema, name: str, known: Fields) -> Change:
     return Change(action=Action.DELETE, kind=kind, name=name, before=known, after={})
 
 
-def _accounts_first(changes: Iterable[Change]) -> list[Change]:
+def _referenced_first(changes: Iterable[Change]) -> list[Change]:
     """Sort the changes of a section: objects that refer to the same section come last."""
 
     def belongs_to_another(change: Change) -> bool:
@@ -144,8 +148,8 @@ def _accounts_first(changes: Iterable[Change]) -> list[Change]:
     return sorted(changes, key=belongs_to_another)
 
 
-def _in_order(
-    saves: Iterable[Change], deletes: Sequence[Change], kinds: Iterable[Kind]
+def _order_by_dependency(
+    saves: Iterable[Change], deletes: Sequence[Change], kinds: Iterable[SectionSchema]
 ) -> tuple[Change, ...]:
     """Order changes so that no object ever refers to a missing one.
 
@@ -158,7 +162,7 @@ def _in_order(
     return (*first, *saves, *last)
 
 
-def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[Problem]:
+def _remote_object_problems(saves: Iterable[Change], homes: Homes) -> Iterable[Problem]:
     for change in saves:
         home = homes.get(change.kind.section, {}).get(change.name)
         if home is not None:
@@ -167,7 +171,7 @@ def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[Proble
             )
 
 
-def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[Problem]:
+def _immutable_field_problems(saves: Iterable[Change]) -> Iterable[Problem]:
     for change in saves:
         for key in change.new_values():
             if change.action == Action.CHANGE and key in change.kind.fixed:
@@ -178,8 +182,8 @@ def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[Problem]:
                 )
 
 
-def _dangling(
-    current: Document, changes: Sequence[Change], kinds: Iterable[Kind], homes: Homes
+def _dangling_references(
+    current: Document, changes: Sequence[Change], kinds: Iterable[SectionSchema], homes: Homes
 ) -> Iterable[Problem]:
     """Report references that the changes would break."""
     after = with_changes(current, changes)

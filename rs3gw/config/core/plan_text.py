@@ -6,19 +6,19 @@ from collections.abc import Iterable
 from rs3gw.config.core.plan import Action, Change, Plan
 
 MARKS = {Action.CREATE: "+", Action.CHANGE: "~", Action.DELETE: "-"}
-UNNAMED_MAX = 10
+UNLISTED_MAX = 10
 
 
-def lines_of(plan: Plan) -> Iterable[str]:
+def format_plan(plan: Plan) -> Iterable[str]:
     for change in plan.changes:
         yield f"{MARKS[change.action]} {change}"
-        yield from _fields(change)
+        yield from _format_fields(change)
     if plan.changes:
         yield ""
     yield _summary(plan)
     if plan.unnamed:
-        shown = ", ".join(plan.unnamed[:UNNAMED_MAX])
-        more = len(plan.unnamed) - UNNAMED_MAX
+        shown = ", ".join(plan.unnamed[:UNLISTED_MAX])
+        more = len(plan.unnamed) - UNLISTED_MAX
         rest = f" and {more} more" if more > 0 else ""
         yield f"Not in the file, and kept without --prune: {shown}{rest}."
     yield from (f"Warning: {warning}" for warning in plan.warnings)
@@ -32,13 +32,13 @@ def _summary(plan: Plan) -> str:
     return f"{counts}."
 
 
-def _fields(change: Change) -> Iterable[str]:
+def _format_fields(change: Change) -> Iterable[str]:
     for name, value in change.new_values().items():
-        old = f"{_value(change.before[name])} -> " if change.action == Action.CHANGE else ""
-        yield f"    {name}: {old}{_value(value)}"
+        old = f"{_format_value(change.before[name])} -> " if change.action == Action.CHANGE else ""
+        yield f"    {name}: {old}{_format_value(value)}"
 
 
-def _value(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, str) and value and value.isprintable():
         return value
     text = json.dumps(value, ensure_ascii=False)

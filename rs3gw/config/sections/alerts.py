@@ -5,8 +5,8 @@ Mutes are not part of the configuration.
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.api.serializers import AlertRuleSerializer
-from rs3gw.alerts.core.alert_rules import Rule, Severity, check, make_rule
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.alerts.core.alert_rules import Rule, Severity, make_rule, validate_rule
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, rest_defaults
 
@@ -15,7 +15,7 @@ _AT_THRESHOLD = -1
 _DEFAULTS = rest_defaults(AlertRuleSerializer) | {"clears_at": _AT_THRESHOLD}
 
 
-def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
+def _rule_from_fields(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
     if fields["severity"] not in set(Severity):
         raise ValueError(f"severity must be one of {', '.join(Severity)}")
     if not all(isinstance(channel, str) for channel in fields["channels"]):
@@ -36,18 +36,20 @@ def _fields_of(rule: Rule) -> Fields:
 
 
 def _check(name: str, fields: Fields) -> Fields:
-    rule = _rule(name, fields)
-    check(rule)
+    rule = _rule_from_fields(name, fields)
+    validate_rule(rule)
     return _fields_of(rule)
 
 
 def _save(change: Change, author: str) -> None:
     muted = {rule.name: rule.muted_until for rule in selectors.changed_rules()}
-    services.save_rule(_rule(change.name, change.after, muted.get(change.name, 0.0)), author=author)
+    services.save_rule(
+        _rule_from_fields(change.name, change.after, muted.get(change.name, 0.0)), author=author
+    )
 
 
 ALERT_RULES = Section(
-    kind=Kind(section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_check),
+    kind=SectionSchema(section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_check),
     permission="alerts.change_alertrule",
     read=lambda: {rule.name: _fields_of(rule) for rule in selectors.changed_rules()},
     save=_save,

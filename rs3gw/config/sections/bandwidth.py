@@ -10,7 +10,7 @@ from replication.log.api.bandwidth import NewLimitSerializer
 from replication.log.bucket_owners import is_limit_of_former_owner, owner_of_register
 from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, rest_defaults
 from rs3gw.storage.selectors import find_bucket
@@ -38,7 +38,7 @@ def _read() -> dict[str, Fields]:
     }
 
 
-def _lost() -> set[str]:
+def _orphaned_names() -> set[str]:
     return {
         f"{limit.scope}/{limit.name}"
         for limit in BandwidthLimit.objects.filter(scope=LimitScope.BUCKET)
@@ -46,7 +46,7 @@ def _lost() -> set[str]:
     }
 
 
-def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str] | None:
     scope, _, bucket = name.partition("/")
     if change or scope != LimitScope.BUCKET:
         return None
@@ -65,11 +65,13 @@ def _remove(name: str, author: str) -> None:
 
 
 BANDWIDTH = Section(
-    kind=Kind(section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_check),
+    kind=SectionSchema(
+        section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_check
+    ),
     permission="replication.change_bandwidthlimit",
     read=_read,
     save=_save,
     remove=_remove,
-    orphaned=_lost,
-    bound_to=_made_for,
+    orphaned=_orphaned_names,
+    bound_to=_bound_bucket_and_owner,
 )

@@ -11,9 +11,9 @@ from typing import Any
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.config.core.document import BadField, Fields, Kind, typed
+from rs3gw.config.core.document import BadField, Fields, SectionSchema, coerce_fields
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import Section, check_policy, text_of
+from rs3gw.config.sections.section import Section, check_policy, compact_json
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.handler_base import (
@@ -91,7 +91,7 @@ class _PolicyField(_DocumentField):
 
     def save(self, bucket: Bucket, fields: Fields, author: str) -> None:
         policy = fields[self.name]
-        self.handler.write(bucket, text_of(policy) if policy else "", author=author)
+        self.handler.write(bucket, compact_json(policy) if policy else "", author=author)
 
 
 class _ObjectField:
@@ -107,7 +107,7 @@ class _ObjectField:
         values, defaults = fields[self.name], self.handler.defaults
         return {
             self.name: self.handler.parse(
-                typed(values, defaults, self.name) if defaults else values
+                coerce_fields(values, defaults, self.name) if defaults else values
             )
         }
 
@@ -137,7 +137,7 @@ class _FlatFields(_ObjectField):
         return {name: fields[name] for name in self.defaults()}
 
 
-def _format_of(handler: SettingHandler) -> _DocumentField | _ObjectField:
+def _field_format(handler: SettingHandler) -> _DocumentField | _ObjectField:
     if isinstance(handler, JsonSettingHandler):
         return {"quota": _FlatFields}.get(handler.name, _ObjectField)(handler)
     assert isinstance(handler, S3SettingHandler)
@@ -145,7 +145,7 @@ def _format_of(handler: SettingHandler) -> _DocumentField | _ObjectField:
     return short.get(handler.name, _DocumentField)(handler)
 
 
-_FORMATS = [_format_of(handler) for handler in handlers.EDITABLE.values()]
+_FORMATS = [_field_format(handler) for handler in handlers.EDITABLE.values()]
 _HANDLER_OF_FIELD = {name: one.handler for one in _FORMATS for name in one.defaults()}
 
 
@@ -181,7 +181,7 @@ def _save(change: Change, author: str) -> None:
 
 
 BUCKETS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="buckets",
         noun="bucket",
         defaults={"owner": ROOT} | {k: v for one in _FORMATS for k, v in one.defaults().items()},

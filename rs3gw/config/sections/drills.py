@@ -4,7 +4,7 @@ from dataclasses import asdict
 
 from replication.regions.failover import drills
 from replication.regions.failover.drills import DrillSchedule
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section
 
@@ -21,7 +21,7 @@ def _save(change: Change, author: str) -> None:
 
 
 DRILLS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="drills", noun="drill schedule", defaults=asdict(DrillSchedule()), check=_check
     ),
     permission="replication.change_copyjob",

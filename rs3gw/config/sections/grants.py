@@ -2,7 +2,7 @@
 
 from replication.regions import grant_rows
 from replication.regions.grants import services
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
 from rs3gw.s3.accounts.core.checks import user_id_problem
@@ -27,7 +27,7 @@ def _remove(name: str, author: str) -> None:
 
 
 GRANTS = Section(
-    kind=Kind(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
+    kind=SectionSchema(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
     permission="replication.change_replicationgrant",
     read=lambda: {str(grant): {"buckets": grant.buckets} for grant in grant_rows.grants()},
     save=_save,

@@ -3,9 +3,9 @@
 import json
 from datetime import UTC, datetime
 
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import SECRET, Section, check_fields, check_policy, text_of
+from rs3gw.config.sections.section import SECRET, Section, check_fields, check_policy, compact_json
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey
@@ -17,10 +17,10 @@ def _check(name: str, fields: Fields) -> Fields:
     check_fields(AccessKey(name=fields["name"]), {"name"})
     if fields["policy"]:
         check_policy(fields["policy"], "policy")
-    return {**fields, "ends_at": _text(_moment(fields["ends_at"]))}
+    return {**fields, "ends_at": _format_time(_parse_time(fields["ends_at"]))}
 
 
-def _moment(text: str) -> datetime | None:
+def _parse_time(text: str) -> datetime | None:
     """Parse an ISO 8601 time; return None for ""."""
     if not text:
         return None
@@ -30,7 +30,7 @@ def _moment(text: str) -> datetime | None:
         raise ValueError("ends_at must be a time such as 2027-01-31T12:00:00+00:00") from None
 
 
-def _text(moment: datetime | None) -> str:
+def _format_time(moment: datetime | None) -> str:
     return "" if moment is None else moment.astimezone(UTC).isoformat()
 
 
@@ -40,7 +40,7 @@ def _read() -> dict[str, Fields]:
             "owner": key.owner,
             "name": key.name,
             "is_enabled": key.is_enabled,
-            "ends_at": _text(key.ends_at),
+            "ends_at": _format_time(key.ends_at),
             "policy": json.loads(key.policy or "{}"),
         }
         for key in AccessKey.objects.all()
@@ -49,7 +49,7 @@ def _read() -> dict[str, Fields]:
 
 def _save(change: Change, author: str) -> None:
     values = change.new_values()
-    policy = text_of(values["policy"]) if values.get("policy") else ""
+    policy = compact_json(values["policy"]) if values.get("policy") else ""
     if change.action == Action.CREATE:
         key, _ = access_keys.create_access_key(
             name=change.after["name"],
@@ -64,7 +64,7 @@ def _save(change: Change, author: str) -> None:
         if "policy" in values:
             access_keys.set_access_key_policy(key, policy, author=author)
     if "ends_at" in values:
-        access_keys.set_access_key_expiry(key, _moment(values["ends_at"]), author=author)
+        access_keys.set_access_key_expiry(key, _parse_time(values["ends_at"]), author=author)
     if values.get("is_enabled"):
         access_keys.enable_access_key(key, author=author)
     elif "is_enabled" in values:
@@ -76,7 +76,7 @@ def _remove(name: str, author: str) -> None:
 
 
 ACCESS_KEYS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="access_keys",
         noun="access key",
         defaults={

@@ -1,10 +1,10 @@
 """Targets of bucket notifications. Their secrets are never exported."""
 
-from rs3gw.config.core.document import Kind
+from rs3gw.config.core.document import SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import SECRET, TOKEN, Section
 from rs3gw.notifications import targets
-from rs3gw.notifications.core.target_settings import DEFAULTS, checked, needs_secret
+from rs3gw.notifications.core.target_settings import DEFAULTS, needs_secret, validate_settings
 from rs3gw.notifications.models import NotificationTarget
 
 
@@ -14,7 +14,7 @@ def _save(change: Change, author: str) -> None:
 
 
 NOTIFICATION_TARGETS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="notification_targets",
         noun="notification target",
         defaults={**DEFAULTS, SECRET: "", TOKEN: ""},
@@ -22,7 +22,7 @@ NOTIFICATION_TARGETS = Section(
         kept=frozenset({"message_format"}),
         create_only=frozenset({SECRET, TOKEN}),
         is_removed_last=True,
-        check=checked,
+        check=validate_settings,
     ),
     permission="notifications.change_notificationtarget",
     read=lambda: {target.name: target.to_fields() for target in NotificationTarget.objects.all()},

@@ -2,7 +2,7 @@
 
 from replication.models import BucketOpening
 from replication.regions.openings import services
-from rs3gw.config.core.document import BadField, Fields, Kind
+from rs3gw.config.core.document import BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
@@ -29,7 +29,7 @@ def _read() -> dict[str, Fields]:
     return {name: {"accounts": sorted(names)} for name, names in accounts.items()}
 
 
-def _lost() -> set[str]:
+def _orphaned_names() -> set[str]:
     rows = BucketOpening.objects.all()
     applying = [
         row for row in rows if find_bucket(row.bucket) and not services.is_of_former_owner(row)
@@ -37,7 +37,7 @@ def _lost() -> set[str]:
     return _read().keys() - {f"{row.region}/{row.bucket}" for row in applying}
 
 
-def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str] | None:
     region, _, bucket = name.partition("/")
     rows = BucketOpening.objects.filter(region=region, bucket=bucket).order_by("opened_at")
     oldest = (rows.filter(account__in=change.after["accounts"]) if change else rows).first()
@@ -60,11 +60,13 @@ def _remove(name: str, author: str) -> None:
 
 
 OPENINGS = Section(
-    kind=Kind(section="openings", noun="opened bucket", defaults={"accounts": []}, check=_check),
+    kind=SectionSchema(
+        section="openings", noun="opened bucket", defaults={"accounts": []}, check=_check
+    ),
     permission="replication.change_replicationregion",
     read=_read,
     save=_save,
     remove=_remove,
-    orphaned=_lost,
-    bound_to=_made_for,
+    orphaned=_orphaned_names,
+    bound_to=_bound_bucket_and_owner,
 )

@@ -2,9 +2,9 @@
 
 import json
 
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
-from rs3gw.config.sections.section import Section, check_policy, sorted_names, text_of
+from rs3gw.config.sections.section import Section, check_policy, compact_json, sorted_names
 from rs3gw.s3.accounts import groups_and_policies, users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3Group, S3Policy
@@ -17,7 +17,7 @@ def _check_policy(name: str, fields: Fields) -> Fields:
 
 
 def _save_policy(change: Change, author: str) -> None:
-    groups_and_policies.put_policy(change.name, text_of(change.after["policy"]), author=author)
+    groups_and_policies.put_policy(change.name, compact_json(change.after["policy"]), author=author)
 
 
 def _check_group(name: str, fields: Fields) -> Fields:
@@ -30,14 +30,16 @@ def _save_group(change: Change, author: str) -> None:
 
 
 POLICIES = Section(
-    kind=Kind(section="policies", noun="policy", defaults={"policy": {}}, check=_check_policy),
+    kind=SectionSchema(
+        section="policies", noun="policy", defaults={"policy": {}}, check=_check_policy
+    ),
     permission="s3.change_s3policy",
     read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
     save=_save_policy,
     remove=lambda name, author: groups_and_policies.delete_policy(name, author=author),
 )
 GROUPS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="groups",
         noun="group",
         defaults={"attached_policies": [], "is_enabled": True},

@@ -5,35 +5,43 @@ from replication.models import RegionKind, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.connections.api.regions import RegionSerializer
 from replication.regions.connections.region_writes import S3Options, check_s3_region
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields, rest_defaults
 
-_S3 = ("signing_region", "addressing", "creates_buckets")
+_S3_FIELDS = ("signing_region", "addressing", "creates_buckets")
 _SAME_ACCOUNTS = "has_same_accounts"
-_STORED = ("kind", "label", "endpoints", "priority", "is_enabled", *_S3, _SAME_ACCOUNTS)
+_STORED_FIELDS = (
+    "kind",
+    "label",
+    "endpoints",
+    "priority",
+    "is_enabled",
+    *_S3_FIELDS,
+    _SAME_ACCOUNTS,
+)
 _ACCESS_KEY = "access_key"
-_REST = rest_defaults(RegionSerializer)
+_REST_DEFAULTS = rest_defaults(RegionSerializer)
 # An export begins with kind and endpoints.
-_IN_FILE = ("kind", "endpoints", *_STORED, _ACCESS_KEY)
-_DEFAULTS = {name: _REST[name] for name in _IN_FILE} | {SECRET: ""}
+_FILE_FIELDS = ("kind", "endpoints", *_STORED_FIELDS, _ACCESS_KEY)
+_DEFAULTS = {name: _REST_DEFAULTS[name] for name in _FILE_FIELDS} | {SECRET: ""}
 
 
 def _check(name: str, fields: Fields) -> Fields:
-    row = ReplicationRegion(name=name, **{field: fields[field] for field in _STORED})
-    check_fields(row, {"name", *_STORED})
+    row = ReplicationRegion(name=name, **{field: fields[field] for field in _STORED_FIELDS})
+    check_fields(row, {"name", *_STORED_FIELDS})
     endpoints = [str(endpoint) for endpoint in fields["endpoints"]]
     if fields["kind"] == RegionKind.S3:
         if not fields[_SAME_ACCOUNTS]:
             raise ValueError(f"{_SAME_ACCOUNTS} is for regions of kind rs3gw")
-        check_s3_region(endpoints, S3Options(**{n: fields[n] for n in _S3}))
+        check_s3_region(endpoints, S3Options(**{n: fields[n] for n in _S3_FIELDS}))
         return {**fields, "endpoints": [endpoint.rstrip("/") for endpoint in endpoints]}
     for endpoint in endpoints:
         if not is_node_address(endpoint):
             raise ValueError(
                 f"{endpoint} is not an address; write host:port or http(s)://host:port"
             )
-    for option in (*_S3, _ACCESS_KEY):
+    for option in (*_S3_FIELDS, _ACCESS_KEY):
         if fields[option] != _DEFAULTS[option]:
             raise ValueError(f"{option} is for regions of kind s3")
     return fields
@@ -42,13 +50,13 @@ def _check(name: str, fields: Fields) -> Fields:
 def _read() -> dict[str, Fields]:
     # A region without endpoints is one that a rule names and that has yet to arrive here.
     return {
-        region.name: {name: getattr(region, name) for name in _STORED}
+        region.name: {name: getattr(region, name) for name in _STORED_FIELDS}
         for region in ReplicationRegion.objects.filter(home="")
         if region.endpoints
     }
 
 
-def _homes() -> dict[str, str]:
+def _home_regions() -> dict[str, str]:
     return dict(ReplicationRegion.objects.exclude(home="").values_list("name", "home"))
 
 
@@ -63,7 +71,7 @@ def _remove(name: str, author: str) -> None:
 
 
 REGIONS = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="regions",
         noun="region",
         defaults=_DEFAULTS,
@@ -76,5 +84,5 @@ REGIONS = Section(
     read=_read,
     save=_save,
     remove=_remove,
-    homes=_homes,
+    homes=_home_regions,
 )

@@ -8,26 +8,26 @@ from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import rule_writes
 from replication.regions.transforms.core.event_rewriting import check_rule
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
-from rs3gw.config.sections.section import Section, check_fields, plain
+from rs3gw.config.sections.section import Section, check_fields, to_json_value
 
 _OPTIONS = tuple(name for name in OPTION_NAMES if name != "is_paused")
-_COPIES = "copies_existing"
+_COPIES_EXISTING = "copies_existing"
 _ROWS = BucketReplicationConfig.objects.select_related("region")
 
 
 def _fields_of(rule: Rule) -> dict[str, Any]:
-    options = plain(rule.to_json())
+    options = to_json_value(rule.to_json())
     return {
         "bucket": rule.bucket,
         "region": rule.region,
         **{name: options[name] for name in _OPTIONS},
-        _COPIES: not rule.since_hlc,
+        _COPIES_EXISTING: not rule.since_hlc,
     }
 
 
-def _options(fields: Fields) -> dict[str, Any]:
+def _rule_options(fields: Fields) -> dict[str, Any]:
     """Return the options of a rule as its service takes them."""
     return {
         **{name: fields[name] for name in _OPTIONS},
@@ -42,11 +42,13 @@ def _options(fields: Fields) -> dict[str, Any]:
 def _check(name: str, fields: Fields) -> Fields:
     values = {"bucket": fields["bucket"], **{option: fields[option] for option in _OPTIONS}}
     check_fields(BucketReplicationConfig(name=name, **values), {"name", *values})
-    rule = Rule(name=name, bucket=fields["bucket"], region=fields["region"], **_options(fields))
+    rule = Rule(
+        name=name, bucket=fields["bucket"], region=fields["region"], **_rule_options(fields)
+    )
     check_rule(rule, [])
     check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
     parse_schedule(rule.schedule)
-    return {**_fields_of(rule), _COPIES: fields[_COPIES]}
+    return {**_fields_of(rule), _COPIES_EXISTING: fields[_COPIES_EXISTING]}
 
 
 def _read() -> dict[str, Fields]:
@@ -55,28 +57,28 @@ def _read() -> dict[str, Fields]:
 
 def _save(change: Change, author: str) -> None:
     current = _ROWS.filter(name=change.name).first()
-    sets_copies = current is None or _COPIES in change.new_values()
+    sets_copies = current is None or _COPIES_EXISTING in change.new_values()
     rule_writes.save_rule(
         name=change.name,
         bucket=change.after["bucket"],
         region=ReplicationRegion.objects.get(name=change.after["region"]),
-        copies_existing=change.after[_COPIES] if sets_copies else None,
+        copies_existing=change.after[_COPIES_EXISTING] if sets_copies else None,
         # A file cannot ask to remove copies that no longer match.
         left=OnDeselect.KEEP,
         author=author,
         is_paused=current is not None and current.is_paused,
-        **_options(change.after),
+        **_rule_options(change.after),
     )
 
 
-def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str] | None:
     if change and "bucket" in change.new_values():
         return None
     return _ROWS.filter(name=name).values_list("bucket", "owner").first()
 
 
 RULES = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="rules",
         noun="rule",
         defaults=_fields_of(Rule(name="", bucket="", region="")),
@@ -88,6 +90,6 @@ RULES = Section(
     save=_save,
     remove=lambda name, author: rule_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
     orphaned=lambda: {row.name for row in _ROWS.all() if rule_writes.bucket_status(row).is_lost},
-    bound_to=_made_for,
+    bound_to=_bound_bucket_and_owner,
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

@@ -9,7 +9,7 @@ from django.core.exceptions import ValidationError
 from django.db.models import Model
 from rest_framework import serializers
 
-from rs3gw.config.core.document import BadField, Fields, Kind
+from rs3gw.config.core.document import BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.s3.accounts.core.checks import check_user_policy
 from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy
@@ -37,7 +37,7 @@ class Section:
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
-    kind: Kind
+    kind: SectionSchema
     permission: str
     read: Callable[[], Mapping[str, Fields]]
     save: Callable[[Change, str], object]
@@ -66,16 +66,16 @@ def rest_defaults(
         else:
             value = field.initial if field.default is serializers.empty else field.get_default()
         is_number = isinstance(field, serializers.IntegerField | serializers.FloatField)
-        defaults[name] = int(value or 0) if is_number else plain(value)
+        defaults[name] = int(value or 0) if is_number else to_json_value(value)
     return defaults
 
 
-def plain(value: Any) -> Any:
+def to_json_value(value: Any) -> Any:
     """Return a value as JSON gives it: lists for tuples, texts for members of enumerations."""
     return json.loads(json.dumps(value))
 
 
-def text_of(value: Mapping[str, Any]) -> str:
+def compact_json(value: Mapping[str, Any]) -> str:
     """Return an object as the shortest JSON text, for documents whose length is limited."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
@@ -87,9 +87,9 @@ def check_policy(policy: Fields, *path: str, bucket: str = "") -> None:
     """
     try:
         if bucket:
-            parse_bucket_policy(text_of(policy), bucket=bucket)
+            parse_bucket_policy(compact_json(policy), bucket=bucket)
         else:
-            check_user_policy(text_of(policy), stored=text_of(policy))
+            check_user_policy(compact_json(policy), stored=compact_json(policy))
     except PolicyError as error:
         raise BadField(error.reason, *path, *error.path) from None
 

@@ -1,7 +1,7 @@
 """Storage classes at S3 endpoints."""
 
 from replication.models import StorageClass
-from rs3gw.config.core.document import BadField, Fields, Kind
+from rs3gw.config.core.document import BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_fields, rest_defaults
 from rs3gw.s3.tiers import classes
@@ -34,7 +34,7 @@ def _save(change: Change, author: str) -> None:
 
 
 STORAGE_CLASSES = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="storage_classes",
         noun="storage class",
         defaults=rest_defaults(StorageClassSerializer, without=["name"]),

@@ -3,9 +3,9 @@
 import json
 from typing import Any
 
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import Section, check_policy, sorted_names, text_of
+from rs3gw.config.sections.section import Section, check_policy, compact_json, sorted_names
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3User
@@ -91,11 +91,11 @@ def _save(change: Change, author: str) -> None:
         users.delete_user_policy(user, name, author=author)
     for name, policy in after.items():
         if before.get(name) != policy:
-            users.put_user_policy(user, name, text_of(policy), author=author)
+            users.put_user_policy(user, name, compact_json(policy), author=author)
 
 
 USERS: Section = Section(
-    kind=Kind(
+    kind=SectionSchema(
         section="users",
         noun="user",
         defaults=_DEFAULTS,

@@ -13,7 +13,7 @@ from rs3gw.common.units import format_duration
 
 LAG_SECONDS_MIN = 0.1
 TICKS_SECONDS = (0.1, 1, 10, 60, 600, 3600, 36_000, 86_400, 864_000)
-TIMES_MAX = 6
+TIME_LABELS_MAX = 6
 SPARK_WIDTH = 120
 SPARK_HEIGHT = 32
 SPARK_TOP = 2
@@ -69,31 +69,31 @@ def lag_chart(
         return 100 - 100 * share / math.log(top_seconds / LAG_SECONDS_MIN)
 
     step = 100 / max(1, len(at) - 1)
-    every = math.ceil(len(at) / TIMES_MAX)
+    every = math.ceil(len(at) / TIME_LABELS_MAX)
     return Chart(
         lines=tuple(
             Line(
                 name=name,
-                path=_path([None if lag is None else height(lag) for lag in steps], step),
+                path=_svg_path([None if lag is None else height(lag) for lag in steps], step),
                 latest=_lag_text(next((lag for lag in reversed(steps) if lag is not None), None)),
             )
             for name, steps in lags.items()
         ),
         heights=tuple(
-            Tick(_percent(height(tick)), format_duration(tick))
+            Tick(_format_percent(height(tick)), format_duration(tick))
             for tick in TICKS_SECONDS
             if LAG_SECONDS_MIN < tick < top_seconds
         ),
         times=tuple(
-            Tick(_percent(number * step), f"{moment:%H:%M}")
+            Tick(_format_percent(number * step), f"{moment:%H:%M}")
             for number, moment in enumerate(at)
             if number % every == every // 2
         ),
-        target=Tick(_percent(height(target_seconds)), format_duration(target_seconds)),
+        target=Tick(_format_percent(height(target_seconds)), format_duration(target_seconds)),
         moments=tuple(
             Column(
-                left=_percent((number - 0.5) * step),
-                width=_percent(step),
+                left=_format_percent((number - 0.5) * step),
+                width=_format_percent(step),
                 text=f"{moment:%H:%M} UTC"
                 + "".join(f"\n{name}: {_lag_text(steps[number])}" for name, steps in lags.items()),
             )
@@ -102,7 +102,7 @@ def lag_chart(
     )
 
 
-def _path(heights: Sequence[float | None], step: float) -> str:
+def _svg_path(heights: Sequence[float | None], step: float) -> str:
     """Return a path through the known heights, with gaps where one is missing."""
     commands = []
     previous = None
@@ -115,7 +115,7 @@ def _path(heights: Sequence[float | None], step: float) -> str:
     return "".join(commands)
 
 
-def _percent(share: float) -> str:
+def _format_percent(share: float) -> str:
     return f"{share:.2f}%"
 
 
@@ -124,14 +124,14 @@ def _lag_text(seconds: float | None) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Spark:
+class Sparkline:
     """A line and the area below it; both "" when there is nothing to draw."""
 
     line: str = ""
     area: str = ""
 
 
-def spark(values: Sequence[float | None]) -> Spark:
+def sparkline(values: Sequence[float | None]) -> Sparkline:
     """Return a line over equal steps of time, with a gap where a value is missing.
 
     It begins at 0, so that small changes look small.
@@ -146,7 +146,7 @@ def spark(values: Sequence[float | None]) -> Spark:
             height = (SPARK_HEIGHT - SPARK_TOP - 1) * value / highest
             runs[-1].append((round(number * step, 1), round(SPARK_HEIGHT - 1 - height, 1)))
     drawn = [run for run in runs if len(run) > 1]
-    return Spark(
+    return Sparkline(
         line="".join(_polyline(run) for run in drawn),
         area="".join(
             f"{_polyline(run)}L{run[-1][0]:g} {SPARK_HEIGHT}L{run[0][0]:g} {SPARK_HEIGHT}Z"

@@ -33,7 +33,7 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Signals:
+class ProblemSignals:
     """Signs of problems other than those of nodes and links; the defaults mean no problem.
 
     Attributes:
@@ -72,38 +72,38 @@ class Signals:
 
 
 def list_problems(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> list[Finding]:
     """Return all problems that need an operator, the most harmful first."""
     findings = [
-        *_of_nodes(nodes, links, signals, now),
+        *_node_findings(nodes, links, signals, now),
         *signals.parked,
-        *_of_replication(links, signals),
-        *_of_settings(signals),
+        *_replication_findings(links, signals),
+        *_settings_findings(signals),
         *signals.tasks,
-        *_of_open_questions(signals, now),
+        *_attention_findings(signals, now),
         *signals.refusals,
-        *_of_links(nodes, links),
+        *_link_findings(nodes, links),
         *signals.risks,
         *signals.alerts,
     ]
     return sorted(findings, key=lambda finding: TONES_WORST_FIRST.index(finding.tone))
 
 
-def verdict(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+def overview_headline(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> Finding:
     """Return the headline of the overview: the worst problem, or that there is none."""
-    for finding in _of_nodes(nodes, links, signals, now):
+    for finding in _node_findings(nodes, links, signals, now):
         return finding
     if refusing := [link for link in links if link.parked and not link.node]:
-        return _refused(refusing)
+        return _parked_changes_finding(refusing)
     problems = list_problems(nodes, links, signals, now)
-    return problems[0] if problems else _no_problem(nodes, links)
+    return problems[0] if problems else _healthy_finding(nodes, links)
 
 
-def _of_nodes(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
+def _node_findings(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> Iterator[Finding]:
     down = [node for node in nodes if not node.is_up and node.counts]
     if signals.is_refusing:
@@ -128,26 +128,28 @@ def _of_nodes(
             [open_list("Open evictions", "replication_eviction")],
         )
     if down:
-        yield _nodes_down(down, links, now)
+        yield _nodes_down_finding(down, links, now)
 
 
-def _nodes_down(down: Sequence[NodeFacts], links: Sequence[LinkFacts], now: datetime) -> Finding:
+def _nodes_down_finding(
+    down: Sequence[NodeFacts], links: Sequence[LinkFacts], now: datetime
+) -> Finding:
     first = down[0]
     names = {node.node_id for node in down}
     waiting = max((link.waiting for link in links if link.destination in names), default=0)
     if len(down) == 1:
         headline = f"{first.node_id} has not answered since {since_text(first.last_seen_at, now)}"
-        tail = f": {waits(waiting, 'change')} for it" if waiting else ""
+        tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
         button = Button("Open node", "admin:nodes", query=f"#{quote(first.node_id)}")
     else:
         headline = f"{len(down)} nodes do not answer: {', '.join(sorted(names))}"
-        tail = f"; up to {waits(waiting, 'change')} for them" if waiting else ""
+        tail = f"; up to {format_waiting_count(waiting, 'change')} for them" if waiting else ""
         button = OPEN_NODES
     detail = "Waiting changes are kept, and sent when the node is back."
     return Finding("bad", headline + tail, detail, [button])
 
 
-def _of_replication(links: Sequence[LinkFacts], signals: Signals) -> Iterator[Finding]:
+def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -> Iterator[Finding]:
     if signals.held_deletes:
         yield Finding(
             "bad",
@@ -155,10 +157,12 @@ def _of_replication(links: Sequence[LinkFacts], signals: Signals) -> Iterator[Fi
             "They exceed the safety limit for deletes. Release them or reject them.",
             [open_list("Decide", "replication_deletehold", "?state__exact=held")],
         )
-    yield from (_blocked(link) for link in links if link.blocked)
+    yield from (_blocked_link_finding(link) for link in links if link.blocked)
     for link in links:
         if link.node and link.parked:
-            headline = f"{link.destination} refuses {changes(link.parked)} from {link.node}"
+            headline = (
+                f"{link.destination} refuses {format_change_count(link.parked)} from {link.node}"
+            )
             detail = f"The admin of {link.node} shows the reasons and can send them again."
             yield Finding("bad", headline, detail, link.buttons)
     if signals.degraded:
@@ -172,7 +176,7 @@ def _of_replication(links: Sequence[LinkFacts], signals: Signals) -> Iterator[Fi
         )
 
 
-def _of_settings(signals: Signals) -> Iterator[Finding]:
+def _settings_findings(signals: ProblemSignals) -> Iterator[Finding]:
     if signals.wrong_seed:
         yield Finding("bad", "A seed node belongs to another cluster", signals.wrong_seed)
     if signals.certificate:
@@ -189,11 +193,12 @@ def _of_settings(signals: Signals) -> Iterator[Finding]:
         yield Finding("bad", "A rule misses its RPO target", signals.late_rule, [rules])
 
 
-def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
+def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Finding]:
     if signals.quarantined:
         yield Finding(
             "warn",
-            f"{waits(signals.quarantined, 'object')} in quarantine for your decision",
+            f"{format_waiting_count(signals.quarantined, 'object')} in quarantine "
+            "for your decision",
             "This node still had them after it was down for a long time, and no other node has a "
             "record of them.",
             [open_list("Decide", "replication_quarantinedversion")],
@@ -203,7 +208,7 @@ def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
         query = "?state__exact=open&is_standing__exact=1"
         yield Finding(
             "warn",
-            f"{waits(signals.conflicts, 'conflict')} for your decision",
+            f"{format_waiting_count(signals.conflicts, 'conflict')} for your decision",
             "Meanwhile every node serves the same version. The oldest is "
             f"{format_duration(max(0.0, age_seconds))} old.",
             [open_list("Decide", "storage_conflictrecord", query)],
@@ -218,12 +223,12 @@ def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
     if signals.pressure:
         yield Finding("warn", "Other nodes are behind", signals.pressure)
     if signals.newcomers:
-        headline = f"{waits(signals.newcomers, 'new node')} for approval"
+        headline = f"{format_waiting_count(signals.newcomers, 'new node')} for approval"
         detail = "Compare the fingerprints, then approve or refuse the node."
         yield Finding("info", headline, detail, [Button("Decide", "admin:nodes")])
 
 
-def _blocked(link: LinkFacts) -> Finding:
+def _blocked_link_finding(link: LinkFacts) -> Finding:
     query = f"?q={quote(link.destination)}"
     button = open_list("Open link", "replication_peerlink", query)
     if link.kind == "region":
@@ -232,17 +237,18 @@ def _blocked(link: LinkFacts) -> Finding:
     return Finding("bad", headline, link.blocked, [button])
 
 
-def _refused(links: Sequence[LinkFacts]) -> Finding:
+def _parked_changes_finding(links: Sequence[LinkFacts]) -> Finding:
     parked = sum(link.parked for link in links)
     return Finding(
         "bad",
-        f"{changes(parked)} cannot be delivered and {'needs' if parked == 1 else 'need'} you",
+        f"{format_change_count(parked)} cannot be delivered and "
+        f"{'needs' if parked == 1 else 'need'} you",
         f"Refused by {', '.join(link.destination for link in links)}.",
         [retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
     )
 
 
-def _of_links(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
+def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
     """Yield the worst link to each destination whose trouble no other finding explains."""
     explained = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
     explained |= {link.key for link in links if link.blocked or link.is_region_paused}
@@ -253,15 +259,15 @@ def _of_links(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterato
         if link.key in explained:
             continue
         explained.add(link.key)
-        finding = _slow_link(link)
+        finding = _slow_link_finding(link)
         if link.node:
             detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
             finding = replace(finding, detail=detail, buttons=link.buttons)
         yield finding
 
 
-def _slow_link(link: LinkFacts) -> Finding:
-    name, waiting = link.destination, changes(link.waiting)
+def _slow_link_finding(link: LinkFacts) -> Finding:
+    name, waiting = link.destination, format_change_count(link.waiting)
     size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
     show = open_list("Show link", "replication_lane", f"?q={quote(name)}")
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
@@ -286,10 +292,12 @@ def _slow_link(link: LinkFacts) -> Finding:
         value=link.limit_name,
         permission="replication.change_bandwidthlimit",
     )
-    return Finding("warn", headline, _time_left(link), [lift, show] if link.is_at_limit else [show])
+    return Finding(
+        "warn", headline, _time_left_text(link), [lift, show] if link.is_at_limit else [show]
+    )
 
 
-def _time_left(link: LinkFacts) -> str:
+def _time_left_text(link: LinkFacts) -> str:
     if link.rate_bytes_per_second <= 0 or not link.waiting_bytes:
         return ""
     left = format_duration(link.waiting_bytes / link.rate_bytes_per_second)
@@ -299,12 +307,12 @@ def _time_left(link: LinkFacts) -> str:
     return f"About {left} left at the current rate."
 
 
-def _no_problem(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
+def _healthy_finding(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
     if not links:
         detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
         return Finding("ok", "This is a standalone node", detail)
     if waiting := max(link.waiting for link in links):
-        return Finding("ok", f"{changes(waiting)} on the way, none late")
+        return Finding("ok", f"{format_change_count(waiting)} on the way, none late")
     where = "every node"
     if any(link.kind == "region" for link in links):
         where = "every node and region" if len(nodes) > 1 else "every region"
@@ -319,10 +327,10 @@ def since_text(moment: datetime | None, now: datetime) -> str:
     return f"{day}{moment:%H:%M} UTC"
 
 
-def changes(count: int) -> str:
+def format_change_count(count: int) -> str:
     return f"{count:,} change" + ("" if count == 1 else "s")
 
 
-def waits(count: int, noun: str) -> str:
+def format_waiting_count(count: int, noun: str) -> str:
     """Return a text such as `1 change waits` or `2,300 changes wait`."""
     return f"1 {noun} waits" if count == 1 else f"{count:,} {noun}s wait"

@@ -79,11 +79,11 @@ class Box:
 
     @property
     def short_name(self) -> str:
-        return shortened(self.place.name, NAME_CHARS_MAX)
+        return truncate(self.place.name, NAME_CHARS_MAX)
 
     @property
     def short_detail(self) -> str:
-        return shortened(self.place.detail, DETAIL_CHARS_MAX)
+        return truncate(self.place.detail, DETAIL_CHARS_MAX)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,14 +121,14 @@ class Matrix:
     left_out: int
 
 
-def shortened(text: str, chars_max: int) -> str:
+def truncate(text: str, chars_max: int) -> str:
     return text if len(text) <= chars_max else text[: chars_max - 1] + "…"
 
 
-def ring(places: Sequence[Place], routes: Sequence[Route], *, is_tall: bool) -> Ring:
+def draw_ring(places: Sequence[Place], routes: Sequence[Route], *, is_tall: bool) -> Ring:
     """Draw 2 to `RING_MAX` places on a ring, this one first; `is_tall` is for narrow windows."""
     ordered = sorted(places, key=lambda place: (not place.is_here, place.name))
-    width, height = _size(len(ordered), is_tall=is_tall)
+    width, height = _canvas_size(len(ordered), is_tall=is_tall)
     box_width, box_height = (138, 84) if is_tall else (164, 92)
     start_angle = -math.pi / 2 if is_tall else math.pi
     reach_x, reach_y = (width - box_width) / 2 - 3, (height - box_height) / 2 - 3
@@ -142,19 +142,19 @@ def ring(places: Sequence[Place], routes: Sequence[Route], *, is_tall: bool) -> 
         if len(ordered) == 1:
             across = down = 0
         x, y = width / 2 + reach_x * across, height / 2 + reach_y * down
-        boxes[place.name] = _box(place, round(x, 1), round(y, 1), box_width, box_height)
+        boxes[place.name] = _draw_box(place, round(x, 1), round(y, 1), box_width, box_height)
     drawn = [route for route in routes if {route.source, route.target} <= boxes.keys()]
-    lines = _lines(drawn, boxes)
+    lines = _draw_lines(drawn, boxes)
     return Ring("tall" if is_tall else "wide", width, height, tuple(boxes.values()), lines)
 
 
-def _size(count: int, *, is_tall: bool) -> tuple[int, int]:
+def _canvas_size(count: int, *, is_tall: bool) -> tuple[int, int]:
     if is_tall:
         return 358, 110 if count == 1 else 270 if count == 2 else 130 + 75 * count
     return 760, 130 if count <= 2 else 400 if count <= 4 else 520
 
 
-def _box(place: Place, x: float, y: float, width: float, height: float) -> Box:
+def _draw_box(place: Place, x: float, y: float, width: float, height: float) -> Box:
     dots: tuple[Dot, ...] = ()
     count = ""
     if len(place.dots) > DOTS_MAX:
@@ -169,11 +169,11 @@ def _box(place: Place, x: float, y: float, width: float, height: float) -> Box:
     return Box(place, x, y, width, height, dots, count)
 
 
-def _lines(routes: Sequence[Route], boxes: Mapping[str, Box]) -> tuple[Line, ...]:
+def _draw_lines(routes: Sequence[Route], boxes: Mapping[str, Box]) -> tuple[Line, ...]:
     pairs = {(route.source, route.target) for route in routes}
     has_room = len(routes) <= LABELS_MAX
     return tuple(
-        _line(
+        _draw_line(
             route,
             boxes[route.source],
             boxes[route.target],
@@ -185,13 +185,13 @@ def _lines(routes: Sequence[Route], boxes: Mapping[str, Box]) -> tuple[Line, ...
     )
 
 
-def _line(route: Route, start: Box, end: Box, *, is_double: bool, is_labelled: bool) -> Line:
+def _draw_line(route: Route, start: Box, end: Box, *, is_double: bool, is_labelled: bool) -> Line:
     """Return a curve between two boxes. Routes in both directions are drawn side by side."""
     length = math.hypot(end.x - start.x, end.y - start.y) or 1.0
     ux, uy = (end.x - start.x) / length, (end.y - start.y) / length
     apart = 15.0 if is_double else 0.0
     nx, ny = -uy * apart, ux * apart
-    from_start, to_end = _to_edge(start, ux, uy), _to_edge(end, ux, uy)
+    from_start, to_end = _distance_to_edge(start, ux, uy), _distance_to_edge(end, ux, uy)
     x1, y1 = start.x + ux * from_start + nx, start.y + uy * from_start + ny
     x2, y2 = end.x - ux * to_end + nx, end.y - uy * to_end + ny
     bend_x, bend_y = (x1 + x2) / 2 + nx * 0.6, (y1 + y2) / 2 + ny * 0.6
@@ -203,35 +203,35 @@ def _line(route: Route, start: Box, end: Box, *, is_double: bool, is_labelled: b
     return Line(
         route=route,
         path=f"M{x1:.1f} {y1:.1f}Q{bend_x:.1f} {bend_y:.1f} {x2:.1f} {y2:.1f}",
-        head=_head(x2 - bend_x, y2 - bend_y, x2, y2),
-        speed=0 if route.tone == "info" else _speed(route.rate_bytes_per_second),
+        head=_arrow_head(x2 - bend_x, y2 - bend_y, x2, y2),
+        speed=0 if route.tone == "info" else _animation_speed(route.rate_bytes_per_second),
         label_x=round(label_x, 1),
         label_y=round(label_y, 1),
         label_width=16 + 6.6 * len(route.text) if is_labelled and route.text else 0,
     )
 
 
-def _to_edge(box: Box, ux: float, uy: float) -> float:
+def _distance_to_edge(box: Box, ux: float, uy: float) -> float:
     """Return the distance from the centre of a box to just beyond its edge."""
     across = (box.width / 2 + 6) / abs(ux) if abs(ux) > 1e-6 else math.inf
     along = (box.height / 2 + 6) / abs(uy) if abs(uy) > 1e-6 else math.inf
     return min(across, along)
 
 
-def _head(dx: float, dy: float, x: float, y: float) -> str:
+def _arrow_head(dx: float, dy: float, x: float, y: float) -> str:
     length = math.hypot(dx, dy) or 1.0
     ux, uy = dx / length * 9, dy / length * 9
     corners = [(x, y), (x - ux - uy / 2, y - uy + ux / 2), (x - ux + uy / 2, y - uy - ux / 2)]
     return " ".join(f"{cx:.1f},{cy:.1f}" for cx, cy in corners)
 
 
-def _speed(rate_bytes_per_second: float) -> int:
+def _animation_speed(rate_bytes_per_second: float) -> int:
     """Return how fast the dots on a line move, 0 to 3."""
     steps = (1, 2**20, 20 * 2**20)
     return sum(rate_bytes_per_second >= step for step in steps)
 
 
-def matrix(places: Sequence[Place], routes: Sequence[Route]) -> Matrix:
+def draw_matrix(places: Sequence[Place], routes: Sequence[Route]) -> Matrix:
     """Return routes by source and target. If there are too many, those with problems stay."""
     worst: dict[str, int] = {}
     for route in routes:

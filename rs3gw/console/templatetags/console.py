@@ -13,7 +13,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.common.web.buttons import Button
-from rs3gw.console.visible_text import shown
+from rs3gw.console.visible_text import mark_invisible_characters
 
 BUTTON_HTML = (
     '<button class="{}" form="acts" formaction="{}" name="{}" value="{}" data-stay>{}</button>'
@@ -25,7 +25,7 @@ register.filter("chip", badge)
 register.filter("size", format_bytes)
 register.filter("rate", format_rate)
 # For text from outside: it makes invisible characters visible.
-register.filter("foreign", shown)
+register.filter("foreign", mark_invisible_characters)
 
 
 @register.simple_tag(takes_context=True)
@@ -44,17 +44,17 @@ def button(context: Context, button: Button | None, css: str = "button quietly s
 
 
 @register.filter
-def grouped(count: int) -> str:
+def with_commas(count: int) -> str:
     return f"{count:,}"
 
 
 @register.filter
-def span(seconds: float | None) -> str:
+def duration_text(seconds: float | None) -> str:
     return "–" if seconds is None else format_duration(seconds)
 
 
 @register.filter
-def add_to(number: float, more: float) -> float:
+def add_float(number: float, more: float) -> float:
     """Add two floats."""
     return round(number + more, 1)
 
@@ -86,13 +86,13 @@ def ago(moment: datetime | None) -> SafeString | str:
 
 
 @register.filter
-def counted(number: int, thing: str) -> str:
+def count_of(number: int, thing: str) -> str:
     """Return a number of things: `1 bucket`, `2,300 buckets`."""
     return f"{number:,} {thing}" if number == 1 else f"{number:,} {thing}s"
 
 
 @register.filter
-def moment(at: datetime) -> SafeString:
+def exact_time(at: datetime) -> SafeString:
     """Return the exact time of an event, with its date unless it was today."""
     is_today = at.date() == clock.utcnow().date()
     return format_html(

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from fnmatch import fnmatchcase
 
-_SAME = """
+_IDENTICAL_ACTIONS = """
     AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy
     DeleteObject DeleteObjectTagging GetBucketCORS GetBucketLocation GetBucketNotification
     GetBucketObjectLockConfiguration GetBucketPolicy GetBucketPolicyStatus GetBucketTagging
@@ -22,7 +22,7 @@ _READ_WITH_POLICY = """
 # For each action here, the actions that allow the same request in MinIO. Missing on purpose: writes
 # of access lists and logging, which MinIO lacks, and replication, which there needs an admin.
 _GRANTED_BY = {
-    **{name: [name] for name in _SAME.split()},
+    **{name: [name] for name in _IDENTICAL_ACTIONS.split()},
     **{name: ["GetBucketPolicy"] for name in _READ_WITH_POLICY.split()},
     "DeleteObjectVersion": ["DeleteObject"],
     "DeleteObjectVersionTagging": ["DeleteObjectTagging"],
@@ -45,13 +45,15 @@ def map_actions(
 
     actions = {name for name, sources in _GRANTED_BY.items() if any(map(covers, sources))}
     if not is_deny:
-        notes += _lost_rights(named)
+        notes += _dropped_permission_notes(named)
         return {f"s3:{name}" for name in actions}
     if covers("DeleteObjectVersion") and not is_anonymous:
         actions.add("DeleteObjectVersion")
     # The author wanted these denied, and other releases of MinIO may do so.
     if ignored := {name for name in _GRANTED_BY if _matches(name, named)} - actions:
-        notes.append(f"The Deny of {_listing(ignored)} applies here, although MinIO ignores it.")
+        notes.append(
+            f"The Deny of {_format_actions(ignored)} applies here, although MinIO ignores it."
+        )
     if covers("ListBucket") != covers("ListBucketVersions"):
         notes.append(
             "The Deny applies to listings of versions here. MinIO refuses those only if both "
@@ -67,7 +69,7 @@ def _matches(name: str, patterns: Collection[str]) -> bool:
     return any(fnmatchcase(f"s3:{name}".lower(), one.lower()) for one in patterns)
 
 
-def _lost_rights(named: list[str]) -> Iterable[str]:
+def _dropped_permission_notes(named: list[str]) -> Iterable[str]:
     if any(name.startswith(("admin:", "kms:")) for name in named):
         yield "Admin and KMS rights are left out: give such people a login to the admin."
     lost = {
@@ -77,18 +79,18 @@ def _lost_rights(named: list[str]) -> Iterable[str]:
         and not any(_matches(name, [pattern]) for name in _GRANTED_BY)
     }
     if lost:
-        yield f"The Allow of {_listing(lost)} is left out: it has no equivalent here."
+        yield f"The Allow of {_format_actions(lost)} is left out: it has no equivalent here."
 
 
-def _listing(names: Iterable[str]) -> str:
+def _format_actions(names: Iterable[str]) -> str:
     return ", ".join(name if ":" in name else f"s3:{name}" for name in sorted(names))
 
 
-def is_on_objects(action: str) -> bool:
+def is_object_action(action: str) -> bool:
     return action.endswith(_ON_OBJECTS) or ("Object" in action and "Bucket" not in action)
 
 
-def shortened(actions: set[str], *, is_deny: bool) -> set[str]:
+def collapse_to_wildcards(actions: set[str], *, is_deny: bool) -> set[str]:
     """Replace whole families of actions by wildcards, because a policy may have only 20 KiB."""
     for start in ("" if is_deny else "Get", "List", "Delete"):
         family = {f"s3:{name}" for name in _GRANTED_BY if name.startswith(start)}

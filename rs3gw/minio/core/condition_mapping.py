@@ -76,16 +76,18 @@ class Conditions:
         if name == "BinaryEquals":
             name, values = "StringEquals", [base64.b64decode(one).decode() for one in values]
         fixed = self._fixed_value(key.lower())
-        is_known = _OPERATOR.fullmatch(name) and (fixed is not None or self._has_key(operator, key))
+        is_known = _OPERATOR.fullmatch(name) and (
+            fixed is not None or self._supports_key(operator, key)
+        )
         if not is_known or OTHER_VARIABLE.search(str(values)):
             self.unknown.append(key)
             return
         values = [bind_user(one, self.caller) if isinstance(one, str) else one for one in values]
-        operator = _same_operator(qualifier, name)
+        operator = _equivalent_operator(qualifier, name)
         if key.lower() in _EMPTY_IF_ABSENT and name == "Null":
             fixed = ""
         if fixed is not None:
-            self.never_holds |= not holds(operator, values, (fixed,))
+            self.never_holds |= not condition_holds(operator, values, (fixed,))
         elif name.startswith("Date") and key.lower() == "aws:epochtime":
             # MinIO cannot read a number as a date.
             self.never_holds = True
@@ -99,7 +101,7 @@ class Conditions:
             return "Account" if self.caller else "Anonymous"
         return self.caller if key in ("aws:username", "aws:userid") else None
 
-    def _has_key(self, operator: str, key: str) -> bool:
+    def _supports_key(self, operator: str, key: str) -> bool:
         if not key.lower().startswith(_TAG):
             return bool(_SAME_KEY.fullmatch(key.lower()))
         needs_tag = not self.is_deny and operator in ("StringEquals", "StringLike")
@@ -125,7 +127,7 @@ def bind_user(text: str, caller: str | None) -> str:
     return _USER_VARIABLE.sub(lambda found: caller or f"${{$}}{{{found[1]}}}", text)
 
 
-def _same_operator(qualifier: str, name: str) -> str:
+def _equivalent_operator(qualifier: str, name: str) -> str:
     if name in ("NumericNotEquals", "DateNotEquals"):
         return f"ForAnyValue:{name}"
     if name.startswith("StringNot"):
@@ -135,14 +137,14 @@ def _same_operator(qualifier: str, name: str) -> str:
 
 def _with_absent_as_empty(operator: str, values: list[Any]) -> str:
     """Return the operator that treats a missing key as `operator` treats an empty value."""
-    wanted = holds(operator, values, ("",))
-    if wanted == holds(operator, values, ()):
+    wanted = condition_holds(operator, values, ("",))
+    if wanted == condition_holds(operator, values, ()):
         return operator
     name = operator.rpartition(":")[2].removesuffix("IfExists")
     return f"{name}IfExists" if wanted else f"ForAnyValue:{name}"
 
 
-def holds(operator: str, values: list[Any], given: tuple[str, ...]) -> bool:
+def condition_holds(operator: str, values: list[Any], given: tuple[str, ...]) -> bool:
     """Return whether a condition holds here if its key has the `given` values."""
     condition = compile_condition(operator, "key", tuple(map(str, values)), variables=True)
     return condition.holds(given, no_variables)

@@ -16,7 +16,7 @@ IAM_FOLDER = "iam-assets"
 # What reading JSON of an unexpected shape raises.
 SHAPE_ERRORS = (AttributeError, LookupError, OverflowError, RecursionError, TypeError, ValueError)
 # MinIO has used each of these for keys that never expire.
-_NO_END = ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None)
+_NO_EXPIRY = ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None)
 
 
 class BadExport(Rs3gwError):
@@ -76,7 +76,7 @@ def read_iam(archive: bytes) -> Iam:
         # Refuse text that no database can store.
         if b"\\u0000" in json.dumps(parsed, ensure_ascii=False).encode():
             raise BadExport("IAM", "has a NUL character")
-        return _iam(parsed)
+        return _parse_iam(parsed)
     except SHAPE_ERRORS:
         raise BadExport("IAM", "is incomplete or has an unknown format") from None
 
@@ -100,7 +100,7 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
     return folders
 
 
-def _iam(files: Mapping[str, Any]) -> Iam:
+def _parse_iam(files: Mapping[str, Any]) -> Iam:
     policies = dict(files["policies"].items())
 
     def principals(kind: str) -> dict[str, Principal]:
@@ -117,12 +117,12 @@ def _iam(files: Mapping[str, Any]) -> Iam:
         for member in set(group["members"] or ()) & set(users):
             users[member].groups.append(name)
     keys = {name: Key(name, str(user["secretKey"] or "")) for name, user in files["users"].items()}
-    keys |= {name: _service_account(value) for name, value in files["svcaccts"].items()}
+    keys |= {name: _parse_service_account(value) for name, value in files["svcaccts"].items()}
     mapped = {name for file in files if file.endswith("_mappings") for name in {**files[file]}}
     return Iam(policies, groups, users, keys, tuple(sorted(mapped - {*users, *groups})))
 
 
-def _service_account(value: Mapping[str, Any]) -> Key:
+def _parse_service_account(value: Mapping[str, Any]) -> Key:
     policy, end = value.get("sessionPolicy") or {}, value.get("expiration")
     # MinIO's console stores `null` or `{}` for a key without a policy of its own.
     is_blank = not (policy.get("Version") or policy.get("ID")) and policy.get("Statement") is None
@@ -132,6 +132,6 @@ def _service_account(value: Mapping[str, Any]) -> Key:
         secret=str(value["secretKey"] or ""),
         name=str(value.get("name") or value.get("description") or "")[:100],
         is_enabled=value["status"] in ("on", "enabled"),
-        ends_at=None if end in _NO_END else datetime.fromisoformat(str(end)).astimezone(UTC),
+        ends_at=None if end in _NO_EXPIRY else datetime.fromisoformat(str(end)).astimezone(UTC),
         policy=None if inherits and not policy.get("Statement") else policy,
     )

@@ -43,7 +43,7 @@ def target_names(documents: Iterable[bytes]) -> dict[MinioTarget, str]:
     for document in documents:
         # The import of the bucket reports a wrong document.
         with suppress(S3Error, ValueError):
-            used |= set(map(_target_in, xml.parse(document).iter("Queue")))
+            used |= set(map(_parse_target_arn, xml.parse(document).iter("Queue")))
     # In MinIO, targets of different kinds may have the same id.
     counts = Counter(one.name for one in used)
     return {
@@ -59,14 +59,14 @@ def convert_rules(
     root = xml.parse(document)
     for number, rule in enumerate(root, start=1):
         ids = [one.text for one in rule.findall("Id") if one.text]
-        events = _events([str(one.text) for one in rule.findall("Event")], notes)
+        events = _convert_events([str(one.text) for one in rule.findall("Event")], notes)
         rule[:] = [one for one in rule if one.tag not in ("Id", "Event")]
         SubElement(rule, "Id").text = ids[0] if ids else f"minio-{number}"
         for event in events:
             SubElement(rule, "Event").text = event
     root[:] = [rule for rule in root if rule.find("Event") is not None]
     for arn in root.iter("Queue"):
-        target = _target_in(arn)
+        target = _parse_target_arn(arn)
         arn.text = f"arn:minio:sqs::{names.get(target, target.name)}:{target.kind}"
     rules = parse_notification(tostring(root), region="", new_id=str)
     missing = sorted({rule.target for rule in rules}.difference(usable))
@@ -76,12 +76,12 @@ def convert_rules(
     return tostring(root, encoding="unicode") if rules and not missing else ""
 
 
-def _target_in(arn: Element) -> MinioTarget:
+def _parse_target_arn(arn: Element) -> MinioTarget:
     *_, target_id, kind = str(arn.text).split(":")
     return MinioTarget(target_id, kind)
 
 
-def _events(given: list[str], notes: list[str]) -> list[str]:
+def _convert_events(given: list[str], notes: list[str]) -> list[str]:
     events = [_RENAMED.get(one, one) for one in given]
     notes += [f"{one} does not include {_NOT_SENT[one]} here." for one in given if one in _NOT_SENT]
     notes += [

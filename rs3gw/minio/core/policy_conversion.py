@@ -10,8 +10,13 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from rs3gw.minio.core.action_mapping import is_on_objects, map_actions, shortened
-from rs3gw.minio.core.condition_mapping import OTHER_VARIABLE, Conditions, bind_user, holds
+from rs3gw.minio.core.action_mapping import collapse_to_wildcards, is_object_action, map_actions
+from rs3gw.minio.core.condition_mapping import (
+    OTHER_VARIABLE,
+    Conditions,
+    bind_user,
+    condition_holds,
+)
 from rs3gw.minio.core.exports import SHAPE_ERRORS
 from rs3gw.minio.core.resource_mapping import Resources, map_resources
 from rs3gw.s3.core.errors import S3Error
@@ -42,7 +47,7 @@ _CANNED = re.compile(
     r"|AbortMultipartUpload|ListMultipartUploadParts)"
 )
 # A policy needs a statement; this one neither allows nor denies any S3 request.
-_NOTHING = {"Effect": "Deny", "Action": "admin:*", "Resource": "*"}
+_NO_OP_STATEMENT = {"Effect": "Deny", "Action": "admin:*", "Resource": "*"}
 
 
 def convert(document: Any, notes: list[str], *, bucket: str = "", root: str = "") -> str:
@@ -56,33 +61,35 @@ def convert(document: Any, notes: list[str], *, bucket: str = "", root: str = ""
         S3Error: MalformedPolicy.
     """
     try:
-        given = _listed(document.get("Statement"))
+        given = _as_list(document.get("Statement"))
         if bucket:
-            statements = _for_anonymous(given, notes)
+            statements = _convert_bucket_statements(given, notes)
         else:
-            statements = [new for old in given for new in _convert(old, notes, root or None)]
-            statements = statements or [_NOTHING]
+            statements = [
+                new for old in given for new in _convert_statement(old, notes, root or None)
+            ]
+            statements = statements or [_NO_OP_STATEMENT]
     except SHAPE_ERRORS:
         raise S3Error("MalformedPolicy", "The policy has an unknown format.") from None
     # MinIO exports sets in changing order; a second import must find the same text.
-    text = json.dumps({"Version": "2012-10-17", "Statement": _sorted(statements)})
+    text = json.dumps({"Version": "2012-10-17", "Statement": _sort_recursively(statements)})
     if statements:
         review.validate_policy(text, bucket=bucket)
     return text if statements else ""
 
 
-def _listed(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value] if value else []
 
 
-def _sorted(value: Any) -> Any:
+def _sort_recursively(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _sorted(inner) for name, inner in value.items()}
-    return sorted(map(_sorted, value), key=str) if isinstance(value, list) else value
+        return {name: _sort_recursively(inner) for name, inner in value.items()}
+    return sorted(map(_sort_recursively, value), key=str) if isinstance(value, list) else value
 
 
-def _for_anonymous(given: list[Statement], notes: list[str]) -> list[Statement]:
-    public = [s for s in given if _is_for_everybody(s["Principal"])]
+def _convert_bucket_statements(given: list[Statement], notes: list[str]) -> list[Statement]:
+    public = [s for s in given if _is_wildcard_principal(s["Principal"])]
     if len(public) < len(given):
         notes.append("Statements for named principals are left out: MinIO ignores them.")
     public = [statement | {"Principal": {"AWS": ["*"]}} for statement in public]
@@ -93,7 +100,7 @@ def _for_anonymous(given: list[Statement], notes: list[str]) -> list[Statement]:
             "versions are refused."
         )
         return public
-    statements = [new for old in public for new in _convert(old, notes, "")]
+    statements = [new for old in public for new in _convert_statement(old, notes, "")]
     fitted = filter(None, map(_fit_to_bucket, statements))
     return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in fitted]
 
@@ -107,13 +114,13 @@ def _fit_to_bucket(statement: Statement) -> Statement | None:
             key = condition_keys.find(name)
             if key is None or key.actions is None or key.actions & actions:
                 kept.setdefault(operator, {})[name] = values
-            elif not holds(operator, values, ()):
+            elif not condition_holds(operator, values, ()):
                 return None
     return statement | {"Action": list(actions), "Condition": kept} if actions else None
 
 
-def _is_for_everybody(principal: Any) -> bool:
-    names = _listed(principal if isinstance(principal, str) else principal["AWS"])
+def _is_wildcard_principal(principal: Any) -> bool:
+    names = _as_list(principal if isinstance(principal, str) else principal["AWS"])
     return any(set(name) == {"*"} for name in names)
 
 
@@ -121,7 +128,7 @@ def _is_canned(statement: Statement) -> bool:
     conditions = statement.get("Condition", {})
     return (
         statement["Effect"] == "Allow"
-        and all(map(_CANNED.fullmatch, _listed(statement.get("Action") or "*")))
+        and all(map(_CANNED.fullmatch, _as_list(statement.get("Action") or "*")))
         and all(set(keys) == {"s3:prefix"} for keys in conditions.values())
         and set(conditions) <= {"StringEquals", "StringLike"}
         and "${" not in str(statement)
@@ -134,12 +141,12 @@ def _with_condition(statement: Statement, key: str, values: list[str]) -> Statem
     return statement | {"Condition": {**conditions, "StringEquals": equals}}
 
 
-def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[Statement]:
+def _convert_statement(old: Statement, notes: list[str], caller: str | None) -> Iterator[Statement]:
     """Yield the statements for one of MinIO; `caller` is as in `Conditions`."""
     if not all(map(_ELEMENT.fullmatch, old)):
         raise ValueError("unknown element")
     is_deny = old["Effect"] != "Allow"
-    named, excepted = _listed(old.get("Action")), _listed(old.get("NotAction"))
+    named, excepted = _as_list(old.get("Action")), _as_list(old.get("NotAction"))
     actions = map_actions(named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "")
     of_sts = [name for name in named if is_deny and name.startswith("sts:")]
     of_sts = list(filter(action_names.matching_actions, of_sts))
@@ -152,7 +159,7 @@ def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[S
     if conditions.never_holds:
         return
     element = "NotResource" if old.get("NotResource") else "Resource"
-    resources, unknown = _resources(old, element, caller)
+    resources, unknown = _convert_resources(old, element, caller)
     if unknown := sorted(unknown + conditions.unknown):
         result = "A Deny applies regardless of" if is_deny else "An Allow is left out because of"
         notes.append(
@@ -168,18 +175,20 @@ def _convert(old: Statement, notes: list[str], caller: str | None) -> Iterator[S
     if of_sts:
         # MinIO ignores the resources of these actions.
         yield base | {"Action": of_sts, "Resource": ["*"]}
-    yield from _statements(base, actions, element, resources)
+    yield from _build_statements(base, actions, element, resources)
 
 
-def _statements(
+def _build_statements(
     base: Statement, actions: set[str], element: str, resources: Resources
 ) -> Iterator[Statement]:
     """Yield `base` with the actions and resources, split in two if they need other patterns."""
     is_deny = base["Effect"] != "Allow"
     if resources.can_share_statement and "Principal" not in base:
-        parts = [(shortened(actions, is_deny=is_deny), resources.buckets | resources.objects)]
+        parts = [
+            (collapse_to_wildcards(actions, is_deny=is_deny), resources.buckets | resources.objects)
+        ]
     else:
-        on_objects = set(filter(is_on_objects, actions))
+        on_objects = set(filter(is_object_action, actions))
         # A bucket policy is refused if an action fits none of its resources.
         objects = frozenset(one for one in resources.objects if set(one) & set("/*?"))
         parts = [(on_objects, objects), (actions - on_objects, resources.buckets)]
@@ -195,9 +204,11 @@ def _statements(
             yield _with_condition(new | {"Action": ["s3:PutObjectAcl"]}, "s3:x-amz-acl", private)
 
 
-def _resources(old: Statement, element: str, caller: str | None) -> tuple[Resources, list[str]]:
+def _convert_resources(
+    old: Statement, element: str, caller: str | None
+) -> tuple[Resources, list[str]]:
     """Return the resources of a statement, and the patterns that cannot be kept."""
-    given = _listed(old.get(element))
+    given = _as_list(old.get(element))
     unknown = [one for one in given if OTHER_VARIABLE.search(one)]
     # These count for a Deny only, which gets wider by a wider Resource or a shorter NotResource.
     kept = [one for one in given if element == "Resource" or one not in unknown]

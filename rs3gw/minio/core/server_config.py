@@ -55,7 +55,7 @@ class ServerConfig:
             return None
 
 
-def _webhook(setting: Setting, _: list[str]) -> dict[str, Any]:
+def _webhook_fields(setting: Setting, _: list[str]) -> dict[str, Any]:
     url, token = urlsplit(setting("endpoint")), setting("auth_token")
     if url.username and not token:
         login = f"{unquote(url.username)}:{unquote(url.password or '')}"
@@ -64,43 +64,48 @@ def _webhook(setting: Setting, _: list[str]) -> dict[str, Any]:
     return {"endpoint": endpoint, "token": "" if token == "*redacted*" else token}  # noqa: S105
 
 
-def _nats(setting: Setting, notes: list[str]) -> dict[str, Any]:
+def _nats_fields(setting: Setting, notes: list[str]) -> dict[str, Any]:
     if setting("jetstream") not in _ON:
         notes.append(
             "rs3gw waits for JetStream to confirm each event. Add a stream for the subject."
         )
     scheme = "tls" if setting("tls") in _ON else "nats"
     return {
-        "endpoint": _url(scheme, setting("username"), setting("address")),
+        "endpoint": _build_url(scheme, setting("username"), setting("address")),
         "topic": setting("subject"),
         "secret": setting("password") or setting("token"),
     }
 
 
-def _amqp(setting: Setting, notes: list[str]) -> dict[str, Any]:
+def _amqp_fields(setting: Setting, notes: list[str]) -> dict[str, Any]:
     url = urlsplit(setting("url"))
     if setting("exchange"):
         notes.append("rs3gw does not declare the exchange. Make sure that it is durable.")
     address = url.netloc.rpartition("@")[2] + url.path
     return {
-        "endpoint": _url(url.scheme, unquote(url.username or "guest"), address),
+        "endpoint": _build_url(url.scheme, unquote(url.username or "guest"), address),
         "topic": setting("routing_key"),
         "exchange": setting("exchange"),
         "secret": unquote(url.password or "guest"),
     }
 
 
-def _redis(setting: Setting, _: list[str]) -> dict[str, Any]:
+def _redis_fields(setting: Setting, _: list[str]) -> dict[str, Any]:
     return {
-        "endpoint": _url("redis", setting("user"), setting("address")),
+        "endpoint": _build_url("redis", setting("user"), setting("address")),
         "topic": setting("key"),
         "secret": setting("password"),
         "message_format": MINIO_ACCESS if setting("format") == "access" else MINIO,
     }
 
 
-def _url(scheme: str, user: str, address: str) -> str:
+def _build_url(scheme: str, user: str, address: str) -> str:
     return f"{scheme}://{quote(user, safe='')}@{address}" if user else f"{scheme}://{address}"
 
 
-KINDS = {"webhook": _webhook, "nats": _nats, "amqp": _amqp, "redis": _redis}
+KINDS = {
+    "webhook": _webhook_fields,
+    "nats": _nats_fields,
+    "amqp": _amqp_fields,
+    "redis": _redis_fields,
+}

@@ -48,9 +48,9 @@ class Converter:
 
     def _versioning(self, data: bytes) -> str:
         root = xml.parse(data)
-        if _remove(root, "ExcludedPrefixes", "ExcludeFolders"):
+        if _remove_children(root, "ExcludedPrefixes", "ExcludeFolders"):
             self.notes.append("Excluded prefixes and folders get versions too.")
-        return _text(root) if len(root) and xml.parse_versioning(tostring(root)) else ""
+        return _to_xml(root) if len(root) and xml.parse_versioning(tostring(root)) else ""
 
     def _object_lock(self, data: bytes) -> str:
         return object_lock.configuration_xml(object_lock.parse_configuration(data)).decode()
@@ -62,7 +62,7 @@ class Converter:
             self.notes.append("SSE-KMS becomes SSE-S3, with the keys of this region.")
         default.clear()
         SubElement(default, "SSEAlgorithm").text = "AES256"
-        return _text(root)
+        return _to_xml(root)
 
     def _tagging(self, data: bytes) -> str:
         tags = xml.parse_tagging(data, tags_max=TAGS_MAX)
@@ -87,42 +87,44 @@ class Converter:
         kept = Element("LifecycleConfiguration")
         for rule in xml.parse(data).findall("Rule"):
             name = f"Rule {rule.findtext('ID')}"
-            self._fit_rule(rule, name)
-            alone = f"<{kept.tag}>{_text(rule)}</{kept.tag}>"
+            self._adapt_rule(rule, name)
+            alone = f"<{kept.tag}>{_to_xml(rule)}</{kept.tag}>"
             try:
                 parse_lifecycle(alone.encode(), new_id=str, classes=self.classes)
                 kept.append(rule)
             except S3Error as error:
                 self.notes.append(f"{name} is left out: {error.message.rstrip('.')}.")
-        return _text(kept) if len(kept) else ""
+        return _to_xml(kept) if len(kept) else ""
 
-    def _fit_rule(self, rule: Element, name: str) -> None:
+    def _adapt_rule(self, rule: Element, name: str) -> None:
         """Change a lifecycle rule to what S3 has, so that it never deletes more or earlier."""
-        prefixes = [one for one in _remove(rule, "Prefix") if one.text]
+        prefixes = [one for one in _remove_children(rule, "Prefix") if one.text]
         if prefixes or rule.find("Filter") is None:
             rule[:] = [one for one in rule if one.tag != "Filter" or "".join(one.itertext())]
             SubElement(rule, "Filter").extend(prefixes)
-        if _remove(rule, "DelMarkerExpiration"):
+        if _remove_children(rule, "DelMarkerExpiration"):
             self.notes.append(f"{name}: DelMarkerExpiration is left out.")
         for action in rule.findall("Expiration"):
-            if any(one.text == "true" for one in _remove(action, "ExpiredObjectAllVersions")):
+            if any(
+                one.text == "true" for one in _remove_children(action, "ExpiredObjectAllVersions")
+            ):
                 self.notes.append(f"{name} expires the current version only.")
         for action in rule.findall("NoncurrentVersionExpiration"):
             if action.find("NoncurrentDays") is None and len(action):
                 SubElement(action, "NoncurrentDays").text = "1"
                 self.notes.append(f"{name} deletes surplus versions after a day, not at once.")
-        for action in _remove(rule, "Transition", "NoncurrentVersionTransition"):
+        for action in _remove_children(rule, "Transition", "NoncurrentVersionTransition"):
             if (tier := action.findtext("StorageClass")) in self.classes:
                 rule.append(action)
             else:
                 self.notes.append(f"{name} loses its transition: there is no storage class {tier}.")
 
 
-def _remove(parent: Element, *names: str) -> list[Element]:
+def _remove_children(parent: Element, *names: str) -> list[Element]:
     removed = [child for child in parent if child.tag in names]
     parent[:] = [child for child in parent if child.tag not in names]
     return removed
 
 
-def _text(element: Element) -> str:
+def _to_xml(element: Element) -> str:
     return tostring(element, encoding="unicode")

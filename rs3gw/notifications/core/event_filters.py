@@ -22,7 +22,7 @@ EVENTS = {
 }
 
 # Further event types that match an event, if its target has MinIO's format.
-_ALSO_AT_MINIO = {
+_MINIO_ALIASES = {
     "ObjectTagging:Put": {"s3:ObjectCreated:*"},
     "ObjectTagging:Delete": {"s3:ObjectCreated:*"},
     **{
@@ -62,7 +62,7 @@ class Rule:
     def matches(self, event_name: str, key: str, *, as_minio: bool = False) -> bool:
         prefix, suffix = self.prefix_and_suffix
         is_wanted = event_name in self.event_names or (
-            as_minio and not _ALSO_AT_MINIO.get(event_name, set()).isdisjoint(self.events)
+            as_minio and not _MINIO_ALIASES.get(event_name, set()).isdisjoint(self.events)
         )
         # Filters for AWS are URL-encoded, those for MinIO are not.
         return is_wanted and any(
@@ -85,6 +85,6 @@ class Rule:
 
 
 @lru_cache(maxsize=1024)
-def rules_in(setting: str) -> tuple[Rule, ...]:
+def parse_rules(setting: str) -> tuple[Rule, ...]:
     """Return the rules in `Bucket.notification`."""
     return tuple(Rule(**fields) for fields in json.loads(setting or "[]"))

@@ -10,7 +10,7 @@ from rs3gw.common.hlc import physical_ms
 
 # Amazon writes this instead of an address when no client caused the event.
 NO_CLIENT = "s3.amazonaws.com"
-_OF_VERSION_2_3 = ("Lifecycle", "ObjectTagging", "ObjectAcl")
+_VERSION_2_3_EVENTS = ("Lifecycle", "ObjectTagging", "ObjectAcl")
 
 
 class Message(NamedTuple):
@@ -28,7 +28,7 @@ class Message(NamedTuple):
     minio_record: Mapping[str, Any] | None = None
 
 
-class Facts(NamedTuple):
+class EventFacts(NamedTuple):
     """The data of an object event. Queues store the values as a JSON list: add fields at the end.
 
     Attributes:
@@ -55,7 +55,7 @@ class Facts(NamedTuple):
     user_metadata: Mapping[str, str] | None = None
 
     @classmethod
-    def from_text(cls, text: str) -> "Facts":
+    def from_text(cls, text: str) -> "EventFacts":
         """Read a queued value, and ignore the fields of later releases."""
         return cls(*json.loads(text)[: len(cls._fields)])
 
@@ -64,11 +64,11 @@ class Facts(NamedTuple):
         return f"{self.hlc:016X}{self.actor:016X}"
 
 
-def message_id_of(facts: Facts, target: str, region: str) -> str:
+def message_id_of(facts: EventFacts, target: str, region: str) -> str:
     return f"{region}.{target}.{facts.sequencer}.{facts.request_id}"
 
 
-def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Message:
+def event_message(facts: EventFacts, rule_id: str, *, target: str, region: str) -> Message:
     if ":Delete" not in facts.name:
         # Parsers require both. They are unknown if a node of an earlier release queued the event.
         facts = facts._replace(size_bytes=facts.size_bytes or 0, etag=facts.etag or "")
@@ -80,7 +80,7 @@ def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Me
         "sequencer": facts.sequencer,
     }
     record: dict[str, Any] = {
-        "eventVersion": "2.3" if facts.name.startswith(_OF_VERSION_2_3) else "2.1",
+        "eventVersion": "2.3" if facts.name.startswith(_VERSION_2_3_EVENTS) else "2.1",
         "eventSource": "aws:s3",
         "awsRegion": region,
         "eventTime": time_text(physical_ms(facts.hlc)),

@@ -6,11 +6,11 @@ HOLD_SECONDS = 20.0
 HOLD_SECONDS_MAX = 300.0
 # A large object takes longer to copy, so its event may wait longer.
 COPY_BYTES_PER_SECOND = 20 * 2**20
-FORGET_SECONDS = 60.0
+RESET_AFTER_SECONDS = 60.0
 
 
 @dataclass(slots=True)
-class Hold:
+class HoldPeriod:
     """A period in which members lack changes whose events are next. Times are seconds since 1970.
 
     The wait of an event counts from its change, or from the start of the period if that is later.
@@ -23,7 +23,7 @@ class Hold:
     def update(self, now: float, *, is_any_missing: bool, is_whole_queue: bool) -> None:
         """Record whether members lack any of the next events, and whether more events follow."""
         has_caught_up = is_whole_queue and not is_any_missing
-        if has_caught_up or not 0 <= now - self.checked_at <= FORGET_SECONDS:
+        if has_caught_up or not 0 <= now - self.checked_at <= RESET_AFTER_SECONDS:
             self.started_at = 0.0
         if is_any_missing and not self.started_at:
             self.started_at = now

@@ -6,7 +6,7 @@ from urllib.parse import quote_plus
 
 from rs3gw.common import hlc
 from rs3gw.notifications.core.event_messages import (
-    Facts,
+    EventFacts,
     Message,
     as_json,
     message_id_of,
@@ -44,7 +44,7 @@ def user_metadata(headers: ObjectHeaders) -> dict[str, str]:
 
 
 def minio_message(
-    facts: Facts, *, target: str, region: str, cluster_id: str, endpoint: str
+    facts: EventFacts, *, target: str, region: str, cluster_id: str, endpoint: str
 ) -> Message:
     """Return the message of an event; `endpoint` is the S3 address of the sending node."""
     name, key = minio_name(facts.name), f"{facts.bucket}/{facts.key}"

@@ -88,7 +88,7 @@ def needs_secret(fields: Mapping[str, Any]) -> bool:
     return kind_of(fields["endpoint"]) == "webhook" or bool(urlsplit(fields["endpoint"]).username)
 
 
-def checked(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
+def validate_settings(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the settings of a target in their normal form, or raise `BadTarget`."""
     if not re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}", name):
         raise BadTarget("A name has 1 to 63 letters, digits, hyphens and underscores.", "name")
@@ -122,7 +122,7 @@ def check_token(token: str, kind: str) -> None:
         )
 
 
-def authorization_of(token: str) -> str:
+def authorization_header(token: str) -> str:
     """Return the header for a token. As at MinIO, a token of two words names its own scheme."""
     return token if " " in token else f"Bearer {token}"
 

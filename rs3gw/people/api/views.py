@@ -218,7 +218,7 @@ class PersonViewSet(
     @action(detail=True, methods=["post"])
     def share(self, request: Request, username: str) -> Any:
         """Let this person replace those of the same name on the other nodes of the region."""
-        services.use_on_all_nodes(self.get_object())
+        services.share_with_all_nodes(self.get_object())
 
     def perform_destroy(self, instance: User) -> None:
         services.remove_person(instance)

@@ -35,7 +35,7 @@ class Role(StrEnum):
     ADMIN = "admin"
 
 
-MEANINGS = {
+ROLE_DESCRIPTIONS = {
     Role.VIEWER: "sees everything but the content of objects",
     Role.OPERATOR: "also operates buckets, rules, links, jobs and nodes",
     Role.ADMIN: "also manages people, access keys, regions, grants and join tokens",
@@ -54,7 +54,7 @@ def is_allowed(role: Role, permission: str) -> bool:
     return role == Role.OPERATOR and model not in ADMIN_MODELS
 
 
-def rights_of(role: Role, permissions: Iterable[str]) -> frozenset[str]:
+def permissions_of(role: Role, permissions: Iterable[str]) -> frozenset[str]:
     return frozenset(permission for permission in permissions if is_allowed(role, permission))
 
 
@@ -63,7 +63,9 @@ CONFIRM_NODE = "cluster.change_jointoken"
 ADMIN_ONLY = "auth.change_permission"
 
 
-def role_from(claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]) -> Role | None:
+def role_from_claims(
+    claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]
+) -> Role | None:
     """Return the highest role of a person's groups, None if none has a role.
 
     `claim` names the claim with the groups. The group `*` in `roles` means everybody.

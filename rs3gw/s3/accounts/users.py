@@ -239,7 +239,7 @@ def delete_user(user: S3User, *, author: str = "") -> None:
         if owned := list(names[: NAMES_SHOWN_MAX + 1]):
             first = abbreviate_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
-    targets.withdraw_from(user.user_id, author=author)
+    targets.revoke_account(user.user_id, author=author)
     grant_rows.end_grants_and_claims(account=user.user_id)
     grant_rows.publish_unsent(author=author)
     register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)

@@ -11,7 +11,7 @@ from django.http.response import HttpResponseBase
 
 from rs3gw.notifications import capture, targets
 from rs3gw.notifications.clients import TargetFailed
-from rs3gw.notifications.core.event_filters import Rule, rules_in
+from rs3gw.notifications.core.event_filters import Rule, parse_rules
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_json_setting
 from rs3gw.s3.core.errors import S3Error
@@ -31,7 +31,7 @@ NOTIFYING_OPERATIONS = frozenset(
 
 
 def get_notification(request: S3Request) -> HttpResponse:
-    return xml_response(notification_xml(rules_in(request.bucket.notification)))
+    return xml_response(notification_xml(parse_rules(request.bucket.notification)))
 
 
 def put_notification(request: S3Request) -> HttpResponse:
@@ -40,7 +40,7 @@ def put_notification(request: S3Request) -> HttpResponse:
     if not rules:
         delete_setting(SETTING)(request)
         return S3Response()
-    allowed = targets.of_account(bucket.owner)
+    allowed = targets.allowed_targets(bucket.owner)
     for rule in rules:
         # A missing target gets the same error, so an account learns nothing about other targets.
         if rule.target not in allowed:
@@ -48,11 +48,11 @@ def put_notification(request: S3Request) -> HttpResponse:
                 rule, f"Ask an administrator to let {bucket.owner} use this target."
             )
     if request.headers.get("x-amz-skip-destination-validation", "").lower() != "true":
-        known = {rule.target for rule in rules_in(bucket.notification)}
+        known = {rule.target for rule in parse_rules(bucket.notification)}
         for name, rule in {r.target: r for r in rules if r.target not in known}.items():
             try:
                 if allowed[name].is_enabled:
-                    targets.test(allowed[name], bucket.name)
+                    targets.send_test(allowed[name], bucket.name)
             except TargetFailed as error:
                 logger.warning("the target %s does not accept a test: %s", name, error.message)
                 raise _target_error(rule, "The target did not accept a test message.") from None
@@ -80,7 +80,7 @@ def run_with_notifications(
     with capture.caused_by(cause):
         response = operation(request)
     bucket, key, name = request.bucket, request.target.key, _READS.get(request.operation, "")
-    is_wanted = name and any(rule.matches(name, key) for rule in rules_in(bucket.notification))
+    is_wanted = name and any(rule.matches(name, key) for rule in parse_rules(bucket.notification))
     if is_wanted and (entry := request.find_version(bucket, key, request.version_id)):
-        capture.note_read(bucket, entry, name, cause(), request.request_id)
+        capture.queue_read_event(bucket, entry, name, cause(), request.request_id)
     return response

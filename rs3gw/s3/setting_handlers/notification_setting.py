@@ -38,8 +38,10 @@ class NotificationForm(RuleForm):
 
     def current_values(self) -> Values:
         new = event_filters.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
-        rule = self.rule = self.select_rule(event_filters.rules_in(self.bucket.notification), new)
-        self.targets = targets.of_account(self.bucket.owner)
+        rule = self.rule = self.select_rule(
+            event_filters.parse_rules(self.bucket.notification), new
+        )
+        self.targets = targets.allowed_targets(self.bucket.owner)
         fields: Any = self.fields
         fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
         fields["events"].choices = {e: self.EVENTS.get(e, e) for e in [*self.EVENTS, *rule.events]}
@@ -70,7 +72,7 @@ class Handler(S3SettingHandler):
         return notification_xml(rules) if rules else b""
 
     def summary(self, bucket: Bucket) -> list[str]:
-        allowed = targets.of_account(bucket.owner)
+        allowed = targets.allowed_targets(bucket.owner)
         return [
             f"{', '.join(rule.events)} of "
             f"{'*'.join(rule.prefix_and_suffix) if rule.filters else 'all keys'} "
@@ -80,5 +82,5 @@ class Handler(S3SettingHandler):
                 if rule.target in allowed
                 else f" Not sent: {bucket.owner} may not use this target."
             )
-            for rule in event_filters.rules_in(bucket.notification)
+            for rule in event_filters.parse_rules(bucket.notification)
         ]

@@ -87,7 +87,7 @@ def write_mark(entry: Entry, mark: Mark) -> bool:
         node, region = identity.load().node_id, settings.RS3GW_REGION
         event = attribute_event(entry, bucket, attribute, origin_node=node, origin_region=region)
         if bucket.notification and mark.uid:
-            event = capture.attach(event, bucket)
+            event = capture.attach_notifications(event, bucket)
         event_log.append(event, shard=shard, position=position)
         return True
 

@@ -59,7 +59,7 @@ def later(node, monkeypatch):
     """Advance time, evaluating alerts periodically, with a given disk usage."""
     now, values = [clock.now()], {}
     monkeypatch.setattr(clock, "now", lambda: now[0])
-    monkeypatch.setattr(measuring, "take", lambda: dict(values))
+    monkeypatch.setattr(measuring, "measure_all", lambda: dict(values))
 
     def go_on(seconds, *, disk=None, every=30):
         if disk is not None:
@@ -125,18 +125,20 @@ def test_muted_alert_notifies_only_after_mute_expires(later, receiver):
     services.mute("Rs3gwDiskFull", seconds=3600, author="olga")
     later(1800, disk=95.0, every=150)
     assert received_notifications(receiver) == []
-    assert [alert.text for alert in selectors.firing()] == ["The disk of node-1 is 95 % full"]
+    assert [alert.text for alert in selectors.firing_alerts()] == [
+        "The disk of node-1 is 95 % full"
+    ]
     later(1950, every=150)
     assert received_notifications(receiver) == ["fires"]
 
 
 def test_node_alert_ends_when_its_rule_becomes_region_wide(later):
     later(600, disk=95.0, every=150)
-    assert len(selectors.firing()) == 1
-    rule = replace(selectors.rule_of("Rs3gwDiskFull"), measure="quota_used")
+    assert len(selectors.firing_alerts()) == 1
+    rule = replace(selectors.get_rule("Rs3gwDiskFull"), measure="quota_used")
     services.save_rule(rule, author="olga")
     later(300, every=150)
-    assert selectors.firing() == []
+    assert selectors.firing_alerts() == []
 
 
 def test_mail_is_sent_through_the_configured_smtp_server(later, settings, mailoutbox):
@@ -166,7 +168,7 @@ def test_webhook_to_local_machine_is_refused(node, receiver, settings):
 def test_node_measures_its_backlog_and_disk_usage(node, lane, make_events, park, monkeypatch):
     monkeypatch.setattr("cluster.services.disk_space.measure", lambda: (25, 100))
     park(make_events(3, age_seconds=500))
-    found = measuring.take()
+    found = measuring.measure_all()
     assert found["parked", "node-2"] == 3
     assert found["oldest_waiting", "node-2"] >= 490
     assert found["disk_used", ""] == 75
@@ -196,15 +198,15 @@ def test_alert_rules_are_previewed_edited_and_reset_to_defaults(console, later):
     wrong = console.post(f"/admin/alerts/rule/{address}", {**form, "clears_at": "80"})
     assert "between 0 and the threshold" in wrong.content.decode()
     console.post(f"/admin/alerts/rule/{address}", form)
-    assert selectors.rule_of("Rs3gwDiskFull").threshold == 75
+    assert selectors.get_rule("Rs3gwDiskFull").threshold == 75
     console.post("/admin/alerts/mute/", {"rule": "Rs3gwDiskFull", "until": "2099-01-01T10:00"})
-    assert not selectors.rule_of("Rs3gwDiskFull").muted_until
+    assert not selectors.get_rule("Rs3gwDiskFull").muted_until
     console.post("/admin/alerts/mute/", {"mute": "Rs3gwDiskFull:3600"})
-    assert selectors.rule_of("Rs3gwDiskFull").muted_until
+    assert selectors.get_rule("Rs3gwDiskFull").muted_until
     console.post("/admin/alerts/remove/", {"rule": "Rs3gwDiskFull"})
-    assert selectors.rule_of("Rs3gwDiskFull").threshold == 90
+    assert selectors.get_rule("Rs3gwDiskFull").threshold == 90
     console.post("/admin/alerts/rule/", {**form, "name": "Disk75"})
-    assert selectors.rule_of("Disk75").title == "A disk fills up"
+    assert selectors.get_rule("Disk75").title == "A disk fills up"
 
 
 def test_firing_alerts_are_shown_with_constant_query_count(console, later):
@@ -288,7 +290,7 @@ def test_mail_server_password_is_never_revealed(console, later, settings):
 def test_node_uses_mail_server_of_peer_or_reports_none(node, settings, monkeypatch):
     monkeypatch.setattr(cluster, "quorum_size", lambda: 2)
     services.save_mail("people", recipients=["ops@example.com"], author="olga")
-    assert ("channel_fails", "people") in measuring.take()
+    assert ("channel_fails", "people") in measuring.measure_all()
     none = settings.RS3GW_MAIL
     settings.RS3GW_MAIL = mail_server("smtp://127.0.0.1:9", password="", sender="s3@example.com")
     tasks.watch()
@@ -296,4 +298,6 @@ def test_node_uses_mail_server_of_peer_or_reports_none(node, settings, monkeypat
     services.test_channel("people")
     assert mail.outbox[0].from_email == "s3@example.com"
     tasks.watch()
-    assert ("channel_fails", "people") in measuring.take(), "a node withdraws what it no longer has"
+    assert ("channel_fails", "people") in measuring.measure_all(), (
+        "a node withdraws what it no longer has"
+    )

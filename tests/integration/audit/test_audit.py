@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from rs3gw.audit import services, tasks
-from rs3gw.audit.command_recording import logged
+from rs3gw.audit.command_recording import audit_command
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import services as people
@@ -82,10 +82,10 @@ def delete_entries_until(number):
 def test_tampering_with_audit_log_is_detected(node, harm):
     for _ in range(3):
         do()
-    assert services.check().broken_at is None
+    assert services.verify_chain().broken_at is None
     harm()
 
-    assert services.check().broken_at in (2, 3, 4)
+    assert services.verify_chain().broken_at in (2, 3, 4)
     with pytest.raises(CommandError):
         call_command("audit", "check")
 
@@ -98,13 +98,13 @@ def test_pruning_old_entries_keeps_audit_log_verifiable(node, settings, monkeypa
     settings.RS3GW_AUDIT_RETENTION_SECONDS = 86_400
 
     assert tasks.trim() == 1
-    assert services.check() == services.Finding(1, None)
+    assert services.verify_chain() == services.CheckResult(1, None)
 
 
 def test_commands_are_audited_without_their_secrets(node):
-    with logged(["create_user", "--secret-key", "very secret"]):
+    with audit_command(["create_user", "--secret-key", "very secret"]):
         audit_trail.record_change("s3 user", "ben", None, {"secret_key": "very secret"})
-    with logged(["list_users"]):
+    with audit_command(["list_users"]):
         pass
 
     entry = AuditEntry.objects.get()
@@ -113,7 +113,7 @@ def test_commands_are_audited_without_their_secrets(node):
 
 
 def test_password_change_through_django_is_audited(node):
-    with logged(["changepassword", "olga"]):
+    with audit_command(["changepassword", "olga"]):
         pass
     assert AuditEntry.objects.get().action == "changepassword"
 

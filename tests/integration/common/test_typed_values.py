@@ -14,7 +14,7 @@ from rs3gw.common import typed_fields
 from rs3gw.common.environment import env
 from rs3gw.common.typed_arguments import Number
 from rs3gw.config import services
-from rs3gw.config.core.document import BadConfiguration, typed
+from rs3gw.config.core.document import BadConfiguration, coerce_fields
 from rs3gw.remote.commands import management_commands
 
 # Numbers without a unit. The name of any other numeric field must end in its unit.
@@ -133,7 +133,7 @@ def test_every_configuration_field_accepts_text(kind):
         else:
             cases = [(text, text) for text in ("no", "010", "1 GiB") if isinstance(default, str)]
         for given, value in cases:
-            assert typed({name: given}, kind.defaults) == {name: value}
+            assert coerce_fields({name: given}, kind.defaults) == {name: value}
 
 
 TYPED = """

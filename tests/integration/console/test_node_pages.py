@@ -10,7 +10,7 @@ from replication.log.sending.lanes import ensure_lanes
 from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.regions.rules import rule_writes
 from rs3gw.common.environment import env
-from rs3gw.console.effective_settings import read_manual, without_secrets
+from rs3gw.console.effective_settings import parse_manual, redact_url
 
 
 def test_settings_page_hides_secrets(console, bucket):
@@ -30,9 +30,9 @@ def test_settings_page_hides_secrets(console, bucket):
 
 
 def test_passwords_in_urls_are_masked():
-    assert without_secrets("postgres://u:p@db:5432/x?password=q") == "postgres://db:5432/x"
-    assert "p/w" not in without_secrets("redis://u:p/w@db:6379/0")
-    found = dict(read_manual("## A\n| `RS3GW_X` | `1` | See [b](c.md), `d`. |"))
+    assert redact_url("postgres://u:p@db:5432/x?password=q") == "postgres://db:5432/x"
+    assert "p/w" not in redact_url("redis://u:p/w@db:6379/0")
+    found = dict(parse_manual("## A\n| `RS3GW_X` | `1` | See [b](c.md), `d`. |"))
     assert found == {"RS3GW_X": ("A", "See b, `d`.")}
     os.environ["RS3GW_TEST_URL"] = "x"
     try:

@@ -173,7 +173,7 @@ def test_every_admin_list_belongs_to_one_section(node):
         path = reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
         items = [
             item
-            for group in navigation.groups(path, {}, lambda right: True)
+            for group in navigation.sidebar_groups(path, {}, lambda right: True)
             for item in group.items
         ]
         assert sum(item.is_current for item in items) == 1, path

@@ -6,7 +6,7 @@ import pytest
 
 from replication.regions.importing import import_jobs, read_through
 from rs3gw.minio import services
-from rs3gw.minio.import_request import Order
+from rs3gw.minio.import_request import ImportRequest
 from tests.crash.client import SECRET_KEY
 from tests.fixtures.s3_endpoint import node  # noqa: F401
 from tests.integration.replication.import_steps import run_import
@@ -48,7 +48,7 @@ class Move:
 
     def start(self, *, is_dry_run=False, **changes):
         """Import, and return the items of the report by kind and name."""
-        report = services.run(Order(**self.order() | changes), is_dry_run=is_dry_run)
+        report = services.run_import(ImportRequest(**self.order() | changes), is_dry_run=is_dry_run)
         read_through.forget()
         return {f"{item.kind} {item.name}": item for item in report.items}
 

@@ -84,7 +84,7 @@ def test_new_target_gets_minios_address_format_and_token(move):
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --event put,ilm,replica")
 
     plan = move.start(is_dry_run=True)
-    assert not targets.of_account("minio")
+    assert not targets.allowed_targets("minio")
     assert move.start() == plan
 
     assert "s3:Replication:* is left out" in str(plan[f"setting {move.bucket}: notification"].notes)
@@ -92,7 +92,7 @@ def test_new_target_gets_minios_address_format_and_token(move):
         "QueueConfigurations"
     ]
     assert set(rule["Events"]) == {"s3:ObjectCreated:*", "s3:LifecycleTransition"}
-    targets.test(targets.get("hook"))
+    targets.send_test(targets.get("hook"))
     headers, body = move.minio.hook.messages[-1]
     assert headers["Authorization"] == f"Bearer {HOOK_TOKEN}" and b"EventName" in body
     assert move.start()["target hook"].result == "exists"

@@ -109,7 +109,7 @@ def test_failing_task_is_shown_without_secrets_until_it_succeeds(console, worker
         assert "RuntimeError: no route" in text
         assert "hunter2" not in text
     assert f'rs3gw_task_failing{{task="{END_PAUSES}"}} 1.0' in console.get("/metrics").text
-    assert ("task_fails", END_PAUSES) in measuring.take()
+    assert ("task_fails", END_PAUSES) in measuring.measure_all()
 
     region_tasks.end_pauses()
     recovered = status(END_PAUSES)
@@ -134,7 +134,7 @@ def test_hanging_task_is_shown_and_not_started_again(console, worker, advance):
         advance(61)
         assert f"{END_PAUSES} hangs" in overview(console)
         assert f'rs3gw_task_hanging{{task="{END_PAUSES}"}} 1.0' in console.get("/metrics").text
-        assert ("task_hangs", END_PAUSES) in measuring.take()
+        assert ("task_hangs", END_PAUSES) in measuring.measure_all()
     assert status(END_PAUSES).state == "idle"
 
 
@@ -151,7 +151,7 @@ def test_overdue_task_is_late_and_task_without_worker_is_stopped(console, worker
     assert status(END_PAUSES).state == "late"
     assert status("rs3gw.audit.tasks.trim").state == "idle"
     assert "are overdue" in overview(console)
-    assert ("task_not_running", END_PAUSES) in measuring.take()
+    assert ("task_not_running", END_PAUSES) in measuring.measure_all()
 
     worker.roles = (Role.SCHEDULER,)
     assert status(DRAIN).state == "stopped"
@@ -170,12 +170,12 @@ def test_tasks_of_an_unconfirmed_node_are_disabled_and_not_late(worker, advance)
 
 
 def test_failure_of_the_alert_task_raises_an_alert(worker, advance, monkeypatch):
-    monkeypatch.setattr(measuring, "take", fail)
+    monkeypatch.setattr(measuring, "measure_all", fail)
     for _ in range(14):
         advance(15)
         with pytest.raises(RuntimeError):
             alert_tasks.watch()
-    firing = [(alert.rule.name, alert.state.about) for alert in selectors.firing()]
+    firing = [(alert.rule.name, alert.state.about) for alert in selectors.firing_alerts()]
     assert ("Rs3gwTaskFails", "rs3gw.alerts.tasks.watch") in firing
 
 
@@ -184,7 +184,7 @@ def test_hang_of_the_alert_task_raises_an_alert(worker, advance):
         for _ in range(10):
             advance(15)
             alert_tasks.send()
-    assert "Rs3gwTaskHangs" in [alert.rule.name for alert in selectors.firing()]
+    assert "Rs3gwTaskHangs" in [alert.rule.name for alert in selectors.firing_alerts()]
 
 
 def test_failover_has_its_own_task(worker, monkeypatch):

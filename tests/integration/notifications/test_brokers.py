@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.delivery import take_turn
+from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.server.devcluster import dev_authority
 from tests.servers import NatsServer, RabbitServer, RedisServer, free_port
 from tests.webhooks import rule, subscribe
@@ -32,8 +32,8 @@ def attempt(s3):
 
     def send(**fields):
         targets.save("bus", fields, author="")
-        take_turn("bus")
-        (found,) = status.of_all()
+        deliver_to_target("bus")
+        (found,) = status.all_target_statuses()
         assert found.waiting == (3 if found.error else 0)
         return found.error
 
@@ -66,11 +66,11 @@ def test_minio_formats_write_redis_hash_and_list(s3, attempt, request):
     with redis.Redis.from_url(server.url) as client:
         assert sizes([client.hget("events", "photos/k")]) == [2]
         s3.delete_object(Bucket="photos", Key="k")
-        take_turn("bus")
+        deliver_to_target("bus")
         assert not client.exists("events")
         s3.put_object(Bucket="photos", Key="k")
         assert attempt(message_format="minio_access") == ""
-        targets.test(targets.get("bus"))
+        targets.send_test(targets.get("bus"))
         ((entry,),) = map(json.loads, client.lrange("events", 0, -1))
         assert entry["EventTime"] == entry["Event"][0]["eventTime"]
 

@@ -11,7 +11,7 @@ from rs3gw.common import clock
 from rs3gw.monitoring import prometheus_metrics
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.core.target_settings import BadTarget
-from rs3gw.notifications.delivery import take_turn
+from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.s3 import tasks
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.storage import commit
@@ -27,7 +27,7 @@ def put(s3, *keys, bucket="photos"):
 
 
 def delivered_keys(hook):
-    take_turn("hook")
+    deliver_to_target("hook")
     return [record["s3"]["object"]["key"] for record in hook.records]
 
 
@@ -71,7 +71,7 @@ def test_each_operation_has_its_event_name(s3, hook):
     tasks.expire_objects()
     s3.delete_object(**KEY)
     s3.delete_objects(Bucket="photos", Delete={"Objects": [{"Key": "k", "VersionId": version}]})
-    take_turn("hook")
+    deliver_to_target("hook")
     assert [record["eventName"] for record in hook.records] == [
         "ObjectCreated:Put",
         "ObjectCreated:Copy",
@@ -145,17 +145,19 @@ def test_failing_target_is_reported_and_its_queue_is_bounded(one_shard, s3, hook
     targets.save("hook", {"queue_limit": 3}, author="")
     subscribe(s3, rule(), SkipDestinationValidation=True)
     put(s3, *"abcde")
-    take_turn("hook")
-    assert {("notification_fails", "hook"), ("notification_drops", "hook")} <= {*measuring.take()}
-    page = prometheus_metrics.page().decode()
+    deliver_to_target("hook")
+    assert {("notification_fails", "hook"), ("notification_drops", "hook")} <= {
+        *measuring.measure_all()
+    }
+    page = prometheus_metrics.render_metrics().decode()
     for name, value in {"waiting": 3, "failing": 1, "dropped_total": 2}.items():
         assert f'rs3gw_notifications_{name}{{target="hook"}} {value}.0' in page
-    targets.skip(targets.get("hook"))
+    targets.skip_oldest_event(targets.get("hook"))
     with pytest.raises(BadTarget, match="Nothing was skipped"):
-        targets.skip(targets.get("hook"))
+        targets.skip_oldest_event(targets.get("hook"))
     hook.status = 200
     assert delivered_keys(hook) == ["d", "e"]
-    assert status.of_all()[0].state == "ok"
+    assert status.all_target_statuses()[0].state == "ok"
 
 
 @pytest.mark.parametrize(("days", "keys"), [(6, ["a"]), (8, [])])
@@ -166,7 +168,7 @@ def test_queued_events_expire_after_one_week(s3, hook, monkeypatch, days, keys):
     assert delivered_keys(hook) == []
     later_ms = clock.now_ms() + days * 86_400_000
     monkeypatch.setattr(clock, "now_ms", lambda: later_ms)
-    assert measuring.take()["notification_lag", "hook"] > 5 * 86_400
+    assert measuring.measure_all()["notification_lag", "hook"] > 5 * 86_400
     targets.save("hook", {"is_enabled": True}, author="")
     assert delivered_keys(hook) == keys
 
@@ -174,7 +176,7 @@ def test_queued_events_expire_after_one_week(s3, hook, monkeypatch, days, keys):
 def test_recreated_target_gets_no_events_of_deleted_one(s3, hook):
     subscribe(s3, rule())
     put(s3, "sent")
-    take_turn("hook")
+    deliver_to_target("hook")
     put(s3, "discarded")
     with pytest.raises(BadTarget, match="photos"):
         targets.delete("hook", author="")
@@ -194,4 +196,4 @@ def test_read_that_cannot_be_queued_is_counted_as_dropped(s3, hook, monkeypatch)
         s3.head_object(**KEY)
     s3.head_object(**KEY)
     assert delivered_keys(hook) == ["k"]
-    assert status.of_all()[0].dropped == 1
+    assert status.all_target_statuses()[0].dropped == 1

@@ -21,7 +21,7 @@ from replication.models import MemberFrontier, ReplicationEventRecord
 from rs3gw.common import clock, hlc, identity
 from rs3gw.notifications import capture, delivery, queue, queue_sync, recovery, status, targets
 from rs3gw.notifications.core import holding
-from rs3gw.notifications.core.holding import Hold
+from rs3gw.notifications.core.holding import HoldPeriod
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import ClockShard
@@ -38,8 +38,8 @@ def put(s3, *keys):
 
 
 def delivered_keys(hook):
-    recovery.run()
-    delivery.take_turn("hook")
+    recovery.run_scans()
+    delivery.deliver_to_target("hook")
     return [record["s3"]["object"]["key"] for record in hook.records]
 
 
@@ -79,7 +79,7 @@ def test_writes_made_before_their_rule_arrived_are_sent_once(s3, hook, monkeypat
     put(s3, "after.jpg")
     assert delivered_keys(hook) == ["a.jpg", "c.jpg", "a.jpg", "d.jpg", "after.jpg"]
     assert S3RecordModel.model_validate(hook.records[2]).eventName == "ObjectRemoved:Delete"
-    assert status.of_all()[0].recovered == 4
+    assert status.all_target_statuses()[0].recovered == 4
 
 
 def test_replaced_rule_applies_to_writes_made_while_it_was_active(s3, hook):
@@ -98,7 +98,7 @@ def test_writes_made_before_their_target_arrived_are_sent(s3, hook):
     targets.delete("hook", author="")
     created = stamp_of_member()
     receive_rules_from_member(stamp_of_member(), "s3:ObjectCreated:*")
-    recovery.run()
+    recovery.run_scans()
     put(s3, "a")
     registers.write(targets.SCOPE, "hook", value, stamp=created, author="")
     assert delivered_keys(hook) == ["a"]
@@ -112,14 +112,16 @@ def test_writes_trimmed_from_log_are_counted_as_dropped(s3, hook, monkeypatch):
     put(s3, "c")
     receive_rules_from_member(saved, "s3:ObjectCreated:*")
     assert delivered_keys(hook) == ["c"]
-    assert status.of_all()[0].dropped == 2
+    assert status.all_target_statuses()[0].dropped == 2
 
 
 def test_replicated_write_event_passes_amazons_parser(s3, hook):
     put(s3, "k")
     subscribe(s3, rule())
     (row,) = event_log.read_rows([ReplicationEventRecord.objects.get(key="k").pk])
-    capture.attach(replace(row.event, origin_region="eu-west-1"), stored.get_bucket("photos"))
+    capture.attach_notifications(
+        replace(row.event, origin_region="eu-west-1"), stored.get_bucket("photos")
+    )
     assert delivered_keys(hook) == ["k"]
     assert S3RecordModel.model_validate(hook.records[0]).userIdentity.principalId.endswith("cation")
 
@@ -129,7 +131,7 @@ def add_member(s3, hook, settings, monkeypatch):
     """The function adds a member; `hook.member_head` is the head of its queue."""
     hook.member_head = []
     monkeypatch.setattr(delivery, "TURN_SECONDS", 0.3)
-    monkeypatch.setattr(delivery, "REST_SECONDS", 0.01)
+    monkeypatch.setattr(delivery, "IDLE_SLEEP_SECONDS", 0.01)
     peers_answer(
         monkeypatch,
         queue_sync.QUEUE.path,
@@ -173,7 +175,7 @@ def test_event_waits_until_the_member_has_its_change(s3, hook, add_member):
         told_at=clock.utcnow(),
     )
     assert delivered_keys(hook) == ["a", "b"]
-    assert status.of_all()[0].sent_early == 0
+    assert status.all_target_statuses()[0].sent_early == 0
 
 
 def test_slow_member_delays_an_event_only_until_the_limit(s3, hook, add_member, monkeypatch):
@@ -182,7 +184,7 @@ def test_slow_member_delays_an_event_only_until_the_limit(s3, hook, add_member, 
     put(s3, "a")
     add_member()
     assert delivered_keys(hook) == ["a"]
-    assert status.of_all()[0].sent_early == 1
+    assert status.all_target_statuses()[0].sent_early == 1
 
 
 def test_failed_member_delays_no_event(s3, hook, add_member):
@@ -194,7 +196,7 @@ def test_failed_member_delays_no_event(s3, hook, add_member):
     with pytest.MonkeyPatch.context() as patch:
         peers_answer(patch, queue_sync.QUEUE.path, _refuse_connection)
         assert delivered_keys(hook) == ["a"]
-    assert status.of_all()[0].sent_early == 0
+    assert status.all_target_statuses()[0].sent_early == 0
 
 
 def _refuse_connection(_):
@@ -221,7 +223,7 @@ def test_target_and_rules_are_acknowledged_after_the_member_has_them(hook, add_m
 
 
 def test_event_backlog_waits_for_members_only_once():
-    hold = Hold()
+    hold = HoldPeriod()
     for now, is_any_missing in ((1000, True), (1010, False), (1030, True)):
         hold.update(now, is_any_missing=is_any_missing, is_whole_queue=False)
     assert hold.ends_at(changed_at=0, size_bytes=0) == 1000 + holding.HOLD_SECONDS

@@ -11,9 +11,9 @@ from replication.log.writes import object_writes
 from rs3gw.config import services as config
 from rs3gw.notifications import targets
 from rs3gw.notifications.core.event_filters import EVENTS
-from rs3gw.notifications.core.event_messages import Facts, event_message
+from rs3gw.notifications.core.event_messages import EventFacts, event_message
 from rs3gw.notifications.core.target_settings import BadTarget
-from rs3gw.notifications.delivery import take_turn
+from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.s3 import tasks
 from rs3gw.storage import selectors
 from tests.webhooks import rule, subscribe
@@ -32,7 +32,7 @@ def expire_everything(s3):
 
 
 def delivered(hook):
-    take_turn("hook")
+    deliver_to_target("hook")
     return [json.loads(body) for _, body in hook.messages]
 
 
@@ -71,7 +71,9 @@ def test_events_of_clients_lifecycle_and_admin_pass_amazons_parser(s3, hook):
 def test_events_queued_by_an_earlier_release_pass_amazons_parser(address):
     for name in NAMES:
         stored = [name, "root", "rs3gw", address, "photos", "k", "null", None, None, 1, 1, "", "n"]
-        message = event_message(Facts.from_text(json.dumps(stored)), "1", target="t", region="r")
+        message = event_message(
+            EventFacts.from_text(json.dumps(stored)), "1", target="t", region="r"
+        )
         S3Model.model_validate_json(message.body)
 
 
@@ -112,7 +114,7 @@ def test_token_is_sent_kept_hidden_and_removed(hook, admin_client):
         answer = admin_client.put(API, fields, "application/json")
         assert answer.status_code == 200
         assert "sesame" not in f"{answer.json()} {registers.read(targets.SCOPE, 'hook')}"
-        targets.test(targets.get("hook"))
+        targets.send_test(targets.get("hook"))
         header = hook.messages[-1][0]["Authorization"]
         assert answer.json()["has_token"] == bool(header)
         return header
@@ -127,14 +129,16 @@ def test_configuration_file_sets_format_and_token(hook):
     fields = {"endpoint": hook.url, "secret_from_env": "KEY", "token_from_env": "TOKEN"}
     plan = config.plan({"notification_targets": {"web": fields | {"message_format": "minio"}}})
     config.apply(plan, secret_of={"KEY": "k" * 16, "TOKEN": "sesame"}.get, author="")
-    targets.test(targets.get("web"))
+    targets.send_test(targets.get("web"))
     assert hook.messages[-1][0]["Authorization"] == "Bearer sesame"
     assert config.export()["notification_targets"]["web"]["message_format"] == "minio"
     assert config.plan({"notification_targets": {"web": fields}}).changes == ()
 
 
 def test_invalid_format_or_token_is_refused(hook, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda name: ["old"] * (name == targets.FORMATS))
+    monkeypatch.setattr(
+        cluster, "nodes_without", lambda name: ["old"] * (name == targets.FORMATS_FEATURE)
+    )
     for problem, fields in [
         ("one of the formats", {"message_format": "kafka"}),
         ("Only Redis", {"message_format": "minio_access"}),

@@ -65,7 +65,7 @@ def test_loopback_target_requires_local_targets_setting(hook, settings, start):
     fields = {"endpoint": f"{start}127.0.0.1:{hook.server_port}", "secret": "s" * 16}
     targets.save("local", fields | {"topic": "" if "http" in start else "s3"}, author="")
     with pytest.raises(TargetFailed, match="RS3GW_LOCAL_TARGETS"):
-        targets.test(targets.get("local"))
+        targets.send_test(targets.get("local"))
 
 
 def test_configuration_file_creates_and_prunes_targets(hook):
@@ -78,7 +78,7 @@ def test_configuration_file_creates_and_prunes_targets(hook):
     wanted["web"]["secret_from_env"] = "KEY"
     plan = config.plan({"notification_targets": wanted}, is_pruning=True)
     config.apply(plan, secret_of={"KEY": "k" * 16}.get, author="")
-    assert [target.name for target in status.of_all()] == ["bus", "web"]
+    assert [target.name for target in status.all_target_statuses()] == ["bus", "web"]
     assert config.plan(config.export()).changes == ()
 
 
@@ -86,4 +86,4 @@ def test_target_is_pruned_together_with_its_bucket(s3, hook):
     subscribe(s3, rule())
     plan = config.plan({"buckets": {}, "notification_targets": {}}, is_pruning=True)
     config.apply(plan, secret_of=str, author="")
-    assert status.of_all() == []
+    assert status.all_target_statuses() == []

@@ -30,7 +30,7 @@ def at(node, settings, monkeypatch):
     kept, visited = {}, ["a"]
 
     def go(name, *, hears=True, order="pk"):
-        people_registers.share()
+        people_registers.publish_changes()
         with connection.cursor() as cursor:
             for model in TABLES:
                 kept[visited[-1], model] = list(model.objects.all())
@@ -60,13 +60,15 @@ def logs_in(name, password):
 
 def test_person_is_replicated_complete_and_encrypted(at):
     vera = make("vera", role="viewer")
-    services.demand_second_factor(vera, is_needed=True)
+    services.set_second_factor_required(vera, is_needed=True)
     TOTP.activate(vera, "JBSWY3DPEHPK3PXP")
     make("by-sign-on", password="")
     at("b")
     copy = logs_in("vera", "first")
     assert services.role_of(copy) == "viewer" and copy.person.needs_second_factor
-    assert services.unseal_factor(copy.authenticator_set.get().data["secret"]) == "JBSWY3DPEHPK3PXP"
+    assert (
+        services.decrypt_factor(copy.authenticator_set.get().data["secret"]) == "JBSWY3DPEHPK3PXP"
+    )
     at("a")
     assert vera.password not in str(events().get().payload)
 
@@ -80,9 +82,9 @@ def test_nodes_keep_local_admin_until_conflict_is_resolved(at):
     at("c")
     assert logs_in("admin", "first"), "a new node gets the oldest one"
     at("a")
-    services.use_on_all_nodes(logs_in("admin", "first"))
+    services.share_with_all_nodes(logs_in("admin", "first"))
     at("b")
-    assert logs_in("admin", "first").person.shared_name and services.token_for(token)
+    assert logs_in("admin", "first").person.shared_name and services.find_valid_token(token)
 
 
 def test_person_with_same_name_gains_no_rights_and_removes_no_user(at):
@@ -93,9 +95,9 @@ def test_person_with_same_name_gains_no_rights_and_removes_no_user(at):
     at("b")
     logs_in("sam", "other").delete()
     at("b")
-    services.use_on_all_nodes(logs_in("sam", "first"))
+    services.share_with_all_nodes(logs_in("sam", "first"))
     at("c")
-    assert logs_in("sam", "first") and services.token_for(token) is None
+    assert logs_in("sam", "first") and services.find_valid_token(token) is None
 
 
 @pytest.mark.parametrize(
@@ -120,7 +122,7 @@ def test_renamed_username_can_be_reused(at):
     make("sam", "other")
     at("a", order="-pk")
     assert logs_in("samuel", "first") and logs_in("sam", "other")
-    assert services.token_for(token) is None
+    assert services.find_valid_token(token) is None
 
 
 def test_initial_admins_with_same_settings_are_merged(at, settings):

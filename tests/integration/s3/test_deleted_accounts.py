@@ -53,8 +53,8 @@ def test_account_id_is_not_reused_while_bucket_grants_it_access(alice, setting, 
 def test_account_deleted_by_paired_region_loses_notification_targets(alice):
     targets.save("hook", {"endpoint": "http://127.0.0.1:9/", "accounts": ["alice"]}, author="")
     remove_deleted_accounts()
-    assert targets.of_account("alice")
+    assert targets.allowed_targets("alice")
     delete_register(scope=users.USER_SCOPE, name="alice")
     remove_deleted_accounts()
     users.create_user(user_id="alice")
-    assert not targets.of_account("alice")
+    assert not targets.allowed_targets("alice")

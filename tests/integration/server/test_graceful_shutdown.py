@@ -48,7 +48,7 @@ def test_peers_are_notified_before_ports_close(words, settings):
     web_process.drain_and_stop(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "tell", "stop"]
-    answer = health_checks.ready(RequestFactory().get("/healthz/ready"))
+    answer = health_checks.readiness(RequestFactory().get("/healthz/ready"))
     assert (answer.status_code, answer.content) == (503, b"stopping")
 
 

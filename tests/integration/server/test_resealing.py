@@ -104,7 +104,7 @@ def use_all_secrets(s3):
     totp, codes = (Authenticator.objects.get(type=kind) for kind in ("totp", "recovery_codes"))
     assert secretbox.unseal(totp.data["secret"], purpose="second-factor") == b"JBSWY3DPEHPK3PXP"
     assert len(RecoveryCodes(codes).get_unused_codes()) == 10
-    assert audit.check() == audit.Finding(AuditChain.objects.get().count, None)
+    assert audit.verify_chain() == audit.CheckResult(AuditChain.objects.get().count, None)
     for register in Register.objects.all():
         # Its value goes to other regions, and comes back from a backup.
         assert "secret" not in register.value or secretbox.unseal_from_cluster(

@@ -142,7 +142,7 @@ def test_transition_sends_bucket_notification():
         webhooks.subscribe(client_of_views(), webhooks.rule("hook", "s3:LifecycleTransition"))
         entry = put("old/a")
         run()
-        delivery.take_turn("hook")
+        delivery.deliver_to_target("hook")
     (record,) = hook.records
     moved = S3RecordModel.model_validate(record).s3.object
     assert (moved.size, moved.eTag) == (len(DATA), entry.etag)
@@ -309,7 +309,7 @@ def test_damaged_file_is_not_moved(tier):
     run()
     assert len(remote_keys(tier)) == 1
     assert "photos/old/a" in classes.cost(tier).problems[0]
-    assert ("class_fails", "COLD") in measuring.take()
+    assert ("class_fails", "COLD") in measuring.measure_all()
 
 
 def test_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):

@@ -38,7 +38,7 @@ def s3(api, bucket):
 
 def forget_lines():
     spool.flush()
-    with spool.taken(spool.ACCESS_LOGS):
+    with spool.consume(spool.ACCESS_LOGS):
         pass
 
 
@@ -140,7 +140,7 @@ def test_preflight_and_form_upload_are_logged_with_their_keys(s3):
 
 
 def test_lines_beyond_the_memory_limit_are_dropped_with_a_warning(s3, monkeypatch, caplog):
-    monkeypatch.setattr(spool, "HELD_BYTES_MAX", 2000)
+    monkeypatch.setattr(spool, "BUFFER_BYTES_MAX", 2000)
     s3.delete_objects(Bucket="photos", Delete={"Objects": [{"Key": str(n)} for n in range(50)]})
     assert logged(s3, "operation") == ["REST.POST.MULTI_OBJECT_DELETE"]
     assert "50 access log lines were dropped" in caplog.text

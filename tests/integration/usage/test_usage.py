@@ -22,7 +22,7 @@ from tests.integration.s3.in_process import client_of_views
 def drop_spool():
     spool.flush()
     for kind in (spool.TRAFFIC, spool.ACCESS_LOGS):
-        with spool.taken(kind):
+        with spool.consume(kind):
             pass
 
 
@@ -54,7 +54,7 @@ def test_traffic_is_added_up_by_bucket_and_user(api, s3):
     work()
     s3.get_object(Bucket="photos", Key="a", Range="bytes=0-99")
     s3.head_object(Bucket="photos", Key="a")
-    spool.count("photos", "-bob", 0, 7)
+    spool.count_request("photos", "-bob", 0, 7)
     work()
     work()
     numbers = ("size_bytes", "growth_bytes", "requests", "bytes_in", "bytes_out")
@@ -83,7 +83,7 @@ def test_growth_follows_a_bucket_until_it_is_deleted(api, s3, bucket, put_object
         work()
     by_day = report(api, "size_bytes", "growth_bytes", query="step=day")
     assert by_day == [(100, 0), (150, 50), (0, -150)]
-    days_later(daily_usage.KEPT_DAYS + 6)
+    days_later(daily_usage.RETENTION_DAYS + 6)
     work()
     assert not UsageDay.objects.exists()
 
@@ -96,7 +96,7 @@ def test_invalid_usage_query_returns_400(api, query):
 def test_usage_page_sorts_by_selected_metric(console, s3):
     assert "No usage in this period" in console.get("/admin/usage/?days=x&show=y").text
     s3.put_object(Bucket="photos", Key="a", Body=b"x")
-    spool.count("videos", "", 0, 2048)
+    spool.count_request("videos", "", 0, 2048)
     work()
     for show, first in (("size_bytes", "photos"), ("bytes_out", "videos")):
         assert console.get(f"/admin/usage/?show={show}").context["rows"][0][0] == first
@@ -145,7 +145,7 @@ def test_logs_never_reach_another_account(api, s3):
 
 
 def test_peer_counts_are_merged_once_and_never_decrease(api, s3, monkeypatch):
-    spool.count("photos", "root", 0, 0)
+    spool.count_request("photos", "root", 0, 0)
     work()
     own = UsageDay.objects.filter(requests=1).values().get()
     pages = [[own | {"source": 7, "requests": count}] for count in (3, 5, 5, 4)] + [[own], []]

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from rs3gw.alerts.core.alert_message import message_id
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.decisions import Facts, Notification, decide
-from rs3gw.alerts.core.episodes import Span, episodes
-from rs3gw.alerts.core.measures import MEASURES, rounded
+from rs3gw.alerts.core.decisions import EvaluationInput, Notification, evaluate_rules
+from rs3gw.alerts.core.episodes import Span, firing_episodes
+from rs3gw.alerts.core.measures import MEASURES, round_down
 
 START, TICK = 1_000_000.0, 30.0
 # Each value is seen a few times, else hardly one would be high for long enough.
@@ -46,7 +46,7 @@ def evaluate_over_time(rule, values, *, node="node-1", muted=frozenset()):
     taken, states = [], {}
     for number in range(len(values)):
         now = START + number * TICK
-        known = Facts(
+        known = EvaluationInput(
             node=node,
             nodes={node},
             reports_for_region=True,
@@ -55,7 +55,7 @@ def evaluate_over_time(rule, values, *, node="node-1", muted=frozenset()):
             spans={(rule.measure, "eu"): written(values[: number + 1])},
             states=list(states.values()),
         )
-        for step in decide(known, now):
+        for step in evaluate_rules(known, now):
             states[step.state.about] = step.state
             taken.append((now, step))
     return taken
@@ -90,7 +90,7 @@ def test_notifications_match_reference_model_and_preview(rule, values):
         (now, step.notification, step.state.since) for now, step in evaluate_over_time(rule, values)
     ]
     assert taken == expected
-    found = episodes(rule, written(values), START + (len(values) - 1) * TICK)
+    found = firing_episodes(rule, written(values), START + (len(values) - 1) * TICK)
     assert [episode.since for episode in found] == [
         since for _, w, since in expected if w == "fires"
     ]
@@ -132,7 +132,7 @@ def test_message_ids_are_unique_and_stable_across_restart(rule, values):
 def test_higher_threshold_never_fires_for_longer(rule, values):
     def seconds(threshold):
         now = START + len(values) * TICK
-        found = episodes(
+        found = firing_episodes(
             replace(rule, threshold=threshold, clears_at=0.0, for_seconds=0.0), written(values), now
         )
         return sum((episode.ended_at or now) - episode.since for episode in found)
@@ -144,6 +144,6 @@ def test_higher_threshold_never_fires_for_longer(rule, values):
 def test_rounding_never_increases_value_and_preserves_order(name, one, other):
     measure = MEASURES[name]
     less, more = sorted([one, other])
-    assert 0 <= rounded(measure, less) <= less
-    assert rounded(measure, less) <= rounded(measure, more)
-    assert rounded(measure, rounded(measure, one)) == rounded(measure, one)
+    assert 0 <= round_down(measure, less) <= less
+    assert round_down(measure, less) <= round_down(measure, more)
+    assert round_down(measure, round_down(measure, one)) == round_down(measure, one)

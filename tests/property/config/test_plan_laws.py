@@ -7,10 +7,10 @@ its account, a region removed before the rule that led there, and a kept field t
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rs3gw.config.core.document import Kind, read_document, write_document
+from rs3gw.config.core.document import SectionSchema, read_document, write_document
 from rs3gw.config.core.plan import Action, make_plan, with_changes
 
-PEOPLE = Kind(
+PEOPLE = SectionSchema(
     section="people",
     noun="person",
     defaults={"account": "", "label": "", "policy": {}},
@@ -20,13 +20,13 @@ PEOPLE = Kind(
     refers={"account": "people"},
     permanent=frozenset({"root"}),
 )
-PLACES = Kind(
+PLACES = SectionSchema(
     section="places",
     noun="place",
     defaults={"size": 1, "secret": ""},
     create_only=frozenset({"secret"}),
 )
-WAYS = Kind(
+WAYS = SectionSchema(
     section="ways",
     noun="way",
     defaults={"owner": "root", "place": "", "is_open": True},

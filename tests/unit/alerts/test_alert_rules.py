@@ -5,8 +5,8 @@ from math import prod
 
 import pytest
 
-from rs3gw.alerts.core.alert_rules import DEFAULTS, check
-from rs3gw.alerts.core.decisions import Facts, Notification, Standing, decide
+from rs3gw.alerts.core.alert_rules import DEFAULTS, validate_rule
+from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Notification, evaluate_rules
 from rs3gw.alerts.core.episodes import Span
 from rs3gw.alerts.core.measures import Unit
 from rs3gw.common.environment.mail_server import mail_server
@@ -29,7 +29,7 @@ def test_builtin_rules_match_prometheus_rules():
     theirs = {rule["alert"]: rule for rule in alerts()}
     assert [rule.name for rule in DEFAULTS] == [n for n in theirs if n not in ONLY_PROMETHEUS]
     for rule in DEFAULTS:
-        check(rule)
+        validate_rule(rule)
         other = theirs[rule.name]
         assert other["labels"]["severity"] == rule.severity
         assert int(other["for"][:-1]) * SECONDS[other["for"][-1]] == rule.for_seconds
@@ -41,7 +41,7 @@ def test_builtin_rules_match_prometheus_rules():
 
 def steps_of(node, up, *, states=(), now=1000.0, dead="node-3"):
     """Return the alert steps of a node whose peer has been dead for ten minutes."""
-    known = Facts(
+    known = EvaluationInput(
         node=node,
         nodes={*up, dead},
         reports_for_region=node == min(up),
@@ -50,7 +50,7 @@ def steps_of(node, up, *, states=(), now=1000.0, dead="node-3"):
         spans={("node_failed", dead): [Span(now - 600, now, 1.0)]},
         states=states,
     )
-    return decide(known, now)
+    return evaluate_rules(known, now)
 
 
 def test_one_live_node_reports_dead_node_and_successor_does_not_repeat():
@@ -62,7 +62,7 @@ def test_one_live_node_reports_dead_node_and_successor_does_not_repeat():
 
 
 def test_alert_of_removed_node_ends_without_notification():
-    gone = Standing(rule="Rs3gwDiskFull", node="node-9", since=1.0, told_at=1.0)
+    gone = AlertState(rule="Rs3gwDiskFull", node="node-9", since=1.0, told_at=1.0)
     steps = steps_of("node-1", ["node-1"], states=[gone])
     assert [(step.notification, step.state.node) for step in steps if step.state.ended_at] == [
         (None, "node-9")

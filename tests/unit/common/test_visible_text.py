@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from rs3gw.console.visible_text import shown
+from rs3gw.console.visible_text import mark_invisible_characters
 
 
 @pytest.mark.parametrize(
@@ -20,7 +20,7 @@ from rs3gw.console.visible_text import shown
     ],
 )
 def test_invisible_characters_are_marked(text, seen):
-    html = shown(text)
+    html = mark_invisible_characters(text)
     assert html.startswith("<bdi>") and html.endswith("</bdi>")
     marked = re.sub(r'<mark class="odd" title="[^"]*">([^<]*)</mark>', r"[\1]", html[5:-6])
     assert marked == seen

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from rs3gw.console.core.charts import SPARK_HEIGHT, SPARK_WIDTH, spark
-from rs3gw.console.core.map_drawing import DOTS_MAX, Place, Route, matrix, ring
+from rs3gw.console.core.charts import SPARK_HEIGHT, SPARK_WIDTH, sparkline
+from rs3gw.console.core.map_drawing import DOTS_MAX, Place, Route, draw_matrix, draw_ring
 
 
 def places(count):
@@ -30,7 +30,7 @@ def overlap(one, other):
 @pytest.mark.parametrize("is_tall", [False, True])
 @pytest.mark.parametrize("count", range(1, 9))
 def test_boxes_fit_map_without_overlapping(count, is_tall):
-    drawn = ring(places(count), routes(count), is_tall=is_tall)
+    drawn = draw_ring(places(count), routes(count), is_tall=is_tall)
     assert len(drawn.boxes) == count
     assert len(drawn.lines) == count * (count - 1)
     for box in drawn.boxes:
@@ -40,20 +40,20 @@ def test_boxes_fit_map_without_overlapping(count, is_tall):
 
 
 def test_each_direction_has_separate_line_and_label():
-    there, back = ring(places(2), routes(2), is_tall=False).lines
+    there, back = draw_ring(places(2), routes(2), is_tall=False).lines
     assert there.path != back.path
     assert abs(there.label_y - back.label_y) > 22 or abs(there.label_x - back.label_x) > 50
 
 
 def test_crowded_map_labels_only_unhealthy_links():
     late = Route(source="region-0", target="region-1", tone="warn", text="50 s", title="")
-    lines = ring(places(5), [*routes(5)[1:], late], is_tall=False).lines
+    lines = draw_ring(places(5), [*routes(5)[1:], late], is_tall=False).lines
     assert [line.route for line in lines if line.label_width] == [late]
 
 
 def test_many_nodes_are_summarized_and_long_name_is_truncated():
     dots = ("ok",) * DOTS_MAX + ("bad",)
-    (box,) = ring([Place(name="n" * 60, dots=dots)], [], is_tall=False).boxes
+    (box,) = draw_ring([Place(name="n" * 60, dots=dots)], [], is_tall=False).boxes
     assert (box.count, box.dots) == ("6/7 nodes up", ())
     assert len(box.short_name) == 18
 
@@ -65,7 +65,7 @@ def test_truncated_matrix_keeps_unhealthy_links():
         for n in range(1, 59)
     ]
     bad = Route(source="region-0", target="region-59", tone="bad", text="", title="")
-    drawn = matrix(many, [*found, bad])
+    drawn = draw_matrix(many, [*found, bad])
     ((source, cells),) = drawn.rows
     assert source == "region-0"
     assert bad in cells
@@ -73,9 +73,9 @@ def test_truncated_matrix_keeps_unhealthy_links():
 
 
 def test_sparkline_stays_in_frame_and_breaks_at_missing_data():
-    line = spark([0, 5, None, 3, 10]).line
+    line = sparkline([0, 5, None, 3, 10]).line
     assert line.count("M") == 2
     points = [float(number) for number in re.findall(r"[\d.]+", line)]
     assert max(points[::2]) <= SPARK_WIDTH
     assert max(points[1::2]) <= SPARK_HEIGHT
-    assert spark([None, None]).line == spark([]).line == ""
+    assert sparkline([None, None]).line == sparkline([]).line == ""

@@ -4,7 +4,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from rs3gw.console.core.headline_and_findings import Signals, list_problems, since_text, verdict
+from rs3gw.console.core.headline_and_findings import (
+    ProblemSignals,
+    list_problems,
+    overview_headline,
+    since_text,
+)
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 NOW = datetime(2026, 11, 23, 15, 0, tzinfo=UTC)
@@ -19,7 +24,7 @@ def node(node_id, **facts):
 
 
 def sentence(nodes=(), links=(), **signals):
-    return verdict(list(nodes), list(links), Signals(**signals), NOW)
+    return overview_headline(list(nodes), list(links), ProblemSignals(**signals), NOW)
 
 
 def test_healthy_cluster_has_ok_headline():
@@ -188,7 +193,7 @@ def test_settings_mismatch_between_nodes_is_reported():
 
 
 def test_problems_are_sorted_by_severity_and_each_has_action():
-    signals = Signals(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
+    signals = ProblemSignals(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
     gone = node("c", is_up=False, last_seen_at=NOW)
     found = list_problems([node("a"), gone], [link("b", blocked="check the key")], signals, NOW)
 

@@ -12,7 +12,7 @@ from rs3gw.common.typed_arguments import Number, add_json_to_steps
 from rs3gw.common.typed_fields import SETTING_SECONDS
 
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
-STEPS = {
+ACTIONS = {
     "mute": ("RULE", "send no notifications of a rule for a while"),
     "unmute": ("RULE", "send notifications of a rule again"),
     "test": ("CHANNEL", "send a test to a channel"),
@@ -26,7 +26,7 @@ class Command(ReportCommand):
         duration = Number(SETTING_SECONDS, is_whole=False)
         actions = parser.add_subparsers(dest="action")
         shorthand = parser.add_mutually_exclusive_group()
-        for name, (what, text) in STEPS.items():
+        for name, (what, text) in ACTIONS.items():
             actions.add_parser(name, help=text).add_argument("name", metavar=what)
             shorthand.add_argument(f"--{name}", metavar=what, help=f"the same as `{name} {what}`")
         mute = actions.choices["mute"]
@@ -42,11 +42,11 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         self._run_action(options)
         rules = selectors.rules()
-        firing = selectors.firing(rules)
-        states = selectors.states(rules, firing)
+        firing = selectors.firing_alerts(rules)
+        states = selectors.rule_states(rules, firing)
         alerts = [{"rule": one.rule.name, "text": one.text, "since": one.since} for one in firing]
         lines = [f"{one.rule.severity}: {one.text}, since {one.since:%F %T}" for one in firing]
-        lines += table(COLUMNS, map(_cells, states))
+        lines += table(COLUMNS, map(_table_row, states))
         self.show({"firing": alerts, "rules": [_as_json(state) for state in states]}, lines)
 
     def _run_action(self, options: dict[str, Any]) -> None:
@@ -67,7 +67,7 @@ class Command(ReportCommand):
             services.test_channel(options["test"])
 
 
-def _cells(state: RuleState) -> tuple[str, ...]:
+def _table_row(state: RuleState) -> tuple[str, ...]:
     muted = " (muted)" if state.muted_until else ""
     status = state.state[0].lower() + muted
     times = str(state.fired) if state.fired else "-"

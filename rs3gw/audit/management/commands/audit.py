@@ -39,7 +39,7 @@ class Command(ReportCommand):
             self.show(AuditSerializer(rows, many=True).data, table(COLUMNS, map(_cells, rows)))
 
     def _check(self) -> None:
-        finding = services.check()
+        finding = services.verify_chain()
         is_intact = finding.broken_at is None
         lines = [f"All {finding.entries} entries are unchanged."] if is_intact else []
         self.show(FindingSerializer(finding).data, lines)

@@ -58,7 +58,7 @@ class Command(ReportCommand):
         if options["action"] == "export":
             self._export(options["output"])
             return
-        plan = services.plan_file(_text_of(options["file"]), is_pruning=options["prune"])
+        plan = services.plan_file(_read_input(options["file"]), is_pruning=options["prune"])
         if options["action"] == "apply":
             self._apply(plan, options)
             return
@@ -91,10 +91,10 @@ class Command(ReportCommand):
         )
 
     def _show_plan(self, plan: Plan) -> None:
-        self.show(PlanSerializer(plan).data, plan_text.lines_of(plan))
+        self.show(PlanSerializer(plan).data, plan_text.format_plan(plan))
 
 
-def _text_of(name: str) -> str:
+def _read_input(name: str) -> str:
     try:
         with sys.stdin.buffer if name == "-" else Path(name).open("rb") as file:
             return read_text(file)

@@ -14,9 +14,16 @@ from rs3gw.common.typed_fields import SETTING_RATE
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
 from rs3gw.minio.import_report import Report
-from rs3gw.minio.import_request import FIELDS, Order
+from rs3gw.minio.import_request import FIELDS, ImportRequest
 
-AS_GIVEN = ("endpoint", "access_key", "name", "prefix", "signing_region", "with_root_key")
+PASSTHROUGH_OPTIONS = (
+    "endpoint",
+    "access_key",
+    "name",
+    "prefix",
+    "signing_region",
+    "with_root_key",
+)
 
 
 class Command(ReportCommand):
@@ -51,19 +58,19 @@ class Command(ReportCommand):
         add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        spec = Order(
-            **{name: options[name] for name in AS_GIVEN},
+        spec = ImportRequest(
+            **{name: options[name] for name in PASSTHROUGH_OPTIONS},
             secret_key=read_secret(options["secret_key_file"]),
-            bucket_export=_read(options["bucket_export"]),
-            iam_export=_read(options["iam_export"]) if options["iam_export"] else b"",
+            bucket_export=_read_archive(options["bucket_export"]),
+            iam_export=_read_archive(options["iam_export"]) if options["iam_export"] else b"",
             bytes_per_second=options["limit"],
             author=AUTHOR,
         )
-        report = services.run(spec, is_dry_run=options["dry_run"])
-        self.show(asdict(report), _lines(report))
+        report = services.run_import(spec, is_dry_run=options["dry_run"])
+        self.show(asdict(report), _report_lines(report))
 
 
-def _lines(report: Report) -> Iterator[str]:
+def _report_lines(report: Report) -> Iterator[str]:
     for item in report.items:
         head = f"{item.result:8} {item.kind:8} {item.name}"
         for line in (head, *(f"{'':18}! {note}" for note in item.notes)):
@@ -73,7 +80,7 @@ def _lines(report: Report) -> Iterator[str]:
         yield "Follow the progress with: rs3gw import_bucket status"
 
 
-def _read(name: str) -> bytes:
+def _read_archive(name: str) -> bytes:
     try:
         with Path(name).open("rb") as file:
             data = file.read(UNPACKED_BYTES_MAX)

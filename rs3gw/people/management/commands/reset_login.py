@@ -30,7 +30,7 @@ class Command(ReportCommand):
         role = Role.ADMIN if options["admin"] else None
         services.change_person(user, password=password, is_active=True, role=role)
         if services.has_second_factor(user):
-            services.drop_second_factor(user)
+            services.remove_second_factor(user)
         lines = [
             f"{user.get_username()} can log in on this node with the password",
             password,

@@ -214,7 +214,7 @@ def test_quota_usage_is_measured_and_triggers_alerts(api, s3):
     assert 'rs3gw_quota_used_ratio{kind="bucket",name="photos"} 0.9' in metrics
     assert 'rs3gw_quota_used_ratio{kind="account",name="root"} 0.5' in metrics
     link_samples.write_samples()
-    found = measuring.take()
+    found = measuring.measure_all()
     assert found["quota_used", "The bucket photos"] == 90
 
 

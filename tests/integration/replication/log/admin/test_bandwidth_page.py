@@ -74,7 +74,7 @@ def test_limits_are_read_set_and_lifted_by_rest(console, region):
 
 def test_metrics_report_transfer_wait_time(console, region):
     Lane.objects.create(destination_kind="region", destination=region.name, throttled_seconds=12.5)
-    page = prometheus_metrics.page().decode()
+    page = prometheus_metrics.render_metrics().decode()
     labels = '{destination="eu-west-1",kind="region"}'
     assert f"rs3gw_replication_throttled_seconds_total{labels} 12.5" in page
     assert f"rs3gw_replication_link_bytes_per_second{labels} 0.0" in page

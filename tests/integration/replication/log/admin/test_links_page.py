@@ -60,7 +60,7 @@ def test_links_are_listed_and_forced_by_rest(console, refused):
 
 def test_overview_and_metrics_report_blocked_link(console, refused):
     assert "Nothing is sent to node-2 until you act" in console.get("/admin/").content.decode()
-    page = prometheus_metrics.page().decode()
+    page = prometheus_metrics.render_metrics().decode()
     assert 'rs3gw_breaker_state{destination="node-2",kind="member",traffic="data"} 2.0' in page
     assert "rs3gw_backlog_events 0.0" in page
 

@@ -92,4 +92,4 @@ def test_backlog_counts_only_changes_matching_a_rule(
     assert sum(one.pending for one in selectors.lanes_overview(counts_all=True)) > 5
     then = clock.utcnow() + timedelta(seconds=89)
     monkeypatch.setattr(clock, "utcnow", lambda: then)
-    assert measuring.take()["oldest_waiting", "eu-west-1"] >= 89, "alerts use no old sample"
+    assert measuring.measure_all()["oldest_waiting", "eu-west-1"] >= 89, "alerts use no old sample"

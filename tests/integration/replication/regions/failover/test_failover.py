@@ -408,7 +408,7 @@ def test_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeypat
     supervision.run_drills(WEST)
     (drill,) = client.get("/api/drills").json()["drills"]
     assert (drill["state"], drill["author"], drill["rto_seconds"]) == ("failed", "schedule", None)
-    assert measuring.take()["drill_failed", WEST] == 1
+    assert measuring.measure_all()["drill_failed", WEST] == 1
     assert f"drill with {WEST} failed" in client.get("/admin/").text
     pass_seconds(monkeypatch, 3601)
     supervision.run_drills(WEST)
