@@ -37,7 +37,7 @@ _USES = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Issued:
+class IssuedCertificate:
     """A certificate and its key, as PEM. `trusted` has the authorities that its owner trusts."""
 
     chain: str
@@ -75,12 +75,12 @@ class Authority:
 
     def issue(
         self, uris: Iterable[str], hosts: Iterable[str], *, days: int, now: datetime
-    ) -> Issued:
+    ) -> IssuedCertificate:
         """Return a certificate for a client and server, with a new key.
 
         Raises `AuthorityError` if it would have no name, or if a host is neither name nor address.
         """
-        names = [*map(x509.UniformResourceIdentifier, uris), *map(_host, hosts)]
+        names = [*map(x509.UniformResourceIdentifier, uris), *map(_subject_alt_name, hosts)]
         if not names:
             raise AuthorityError("A certificate needs a name.")
         key = ec.generate_private_key(ec.SECP256R1())
@@ -92,12 +92,12 @@ class Authority:
             .issuer_name(self.certificate.subject)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
             .add_extension(x509.SubjectAlternativeName(names), critical=False)
-            .add_extension(_usage(certifies=False), critical=True)
+            .add_extension(_key_usage(certifies=False), critical=True)
             .add_extension(x509.ExtendedKeyUsage(_USES), critical=False)
             .add_extension(issuer_key, critical=False)
             .sign(self.key, hashes.SHA256())
         )
-        return Issued(
+        return IssuedCertificate(
             chain=_pem(certificate, self.introduction),
             key=_key_pem(key),
             trusted=self.trusted,
@@ -112,7 +112,7 @@ class Authority:
             .subject_name(successor.certificate.subject)
             .issuer_name(self.certificate.subject)
         )
-        introduction = _certify(builder, self.key, depth=0)
+        introduction = _sign_ca_certificate(builder, self.key, depth=0)
         return replace(successor, former=self.certificate, introduction=introduction)
 
     def without_former(self) -> "Authority":
@@ -130,7 +130,9 @@ def create(now: datetime) -> Authority:
     # Each authority needs a unique name: issuers are looked up by name.
     name = _common_name(f"rs3gw authority {x509.random_serial_number():x}"[:32])
     builder = _builder(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
-    return Authority(key, _certify(builder.subject_name(name).issuer_name(name), key, depth=1))
+    return Authority(
+        key, _sign_ca_certificate(builder.subject_name(name).issuer_name(name), key, depth=1)
+    )
 
 
 def load(directory: Path) -> Authority:
@@ -152,14 +154,14 @@ def load(directory: Path) -> Authority:
     return Authority(key, certificate, *rest)
 
 
-def _certify(
+def _sign_ca_certificate(
     builder: x509.CertificateBuilder, signer: ec.EllipticCurvePrivateKey, *, depth: int
 ) -> x509.Certificate:
     """Return the certificate of an authority that may have `depth` others below it."""
     issuer_key = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     return (
         builder.add_extension(x509.BasicConstraints(ca=True, path_length=depth), critical=True)
-        .add_extension(_usage(certifies=True), critical=True)
+        .add_extension(_key_usage(certifies=True), critical=True)
         .add_extension(issuer_key, critical=False)
         .sign(signer, hashes.SHA256())
     )
@@ -182,7 +184,7 @@ def _common_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
-def _host(text: str) -> x509.GeneralName:
+def _subject_alt_name(text: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ip_address(text))
     except ValueError:
@@ -193,7 +195,7 @@ def _host(text: str) -> x509.GeneralName:
         raise AuthorityError(f"{text!r} is neither a host name nor an IP address.") from None
 
 
-def _usage(*, certifies: bool) -> x509.KeyUsage:
+def _key_usage(*, certifies: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not certifies,
         key_cert_sign=certifies,

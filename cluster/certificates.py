@@ -18,7 +18,7 @@ from django.dispatch import receiver
 
 from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
-from cluster.file_reload import Reloading
+from cluster.file_reload import ReloadingValue
 from rs3gw.common import clock, identity, process_state, trust
 from rs3gw.common.errors import SettingError
 
@@ -59,14 +59,14 @@ class NodeTls:
 
 
 @lru_cache(maxsize=1)
-def own() -> Reloading[NodeTls]:
+def node_tls() -> ReloadingValue[NodeTls]:
     directory = Path(settings.RS3GW_CLUSTER_TLS_DIR)
     paths = [directory / name for name in (CERTIFICATE_NAME, KEY_NAME, TRUST_NAME)]
-    return Reloading(paths, lambda: _read(*paths))
+    return ReloadingValue(paths, lambda: _load_node_tls(*paths))
 
 
 @lru_cache(maxsize=1)
-def of_regions() -> Reloading[ssl.SSLContext]:
+def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
     """Return the TLS context for requests to other regions.
 
     It trusts the authorities of every outgoing connection and those in RS3GW_REGION_CA.
@@ -76,31 +76,31 @@ def of_regions() -> Reloading[ssl.SSLContext]:
     def make() -> ssl.SSLContext:
         context = trust.context()
         if path:
-            _trust(context, Path(path), REGION_SETTING)
+            _load_trusted_cas(context, Path(path), REGION_SETTING)
         return context
 
-    return Reloading([Path(path)] if path else [], make)
+    return ReloadingValue([Path(path)] if path else [], make)
 
 
-def check() -> None:
+def validate_certificates() -> None:
     """Read the certificate, so that a bad one stops the start with a `SettingError`."""
     if mode() is not TlsMode.OFF:
-        own().reload()
-    of_regions().reload()
+        node_tls().reload()
+    region_tls_context().reload()
 
 
 def expiry_seconds() -> float:
     """Return when this node's certificate expires, in seconds since 1970; 0 without one."""
     if mode() is TlsMode.OFF:
         return 0.0
-    return own().get().expires_at.timestamp()
+    return node_tls().get().expires_at.timestamp()
 
 
-def problem() -> str:
+def expiry_warning() -> str:
     """Return a warning if this node's certificate expires soon, else ""."""
     if mode() is TlsMode.OFF:
         return ""
-    left_days = (own().get().expires_at - clock.utcnow()).total_seconds() / 86_400
+    left_days = (node_tls().get().expires_at - clock.utcnow()).total_seconds() / 86_400
     if left_days >= WARNING_DAYS:
         return ""
     when = f"expires in {left_days:.0f} days" if left_days > 0 else "has expired"
@@ -112,17 +112,19 @@ def problem() -> str:
 
 @receiver(setting_changed)
 @process_state.on_reset
-def forget(**_: object) -> None:
-    own.cache_clear()
-    of_regions.cache_clear()
+def clear_cache(**_: object) -> None:
+    node_tls.cache_clear()
+    region_tls_context.cache_clear()
 
 
-def _read(certificate: Path, key: Path, trusted: Path) -> NodeTls:
+def _load_node_tls(certificate: Path, key: Path, trusted: Path) -> NodeTls:
     try:
         parsed = x509.load_pem_x509_certificate(certificate.read_bytes())
     except (OSError, ValueError) as error:
-        raise _unusable(certificate, f"{certificate.name} cannot be read: {error}") from None
-    _require_own(parsed, certificate)
+        raise _certificate_error(
+            certificate, f"{certificate.name} cannot be read: {error}"
+        ) from None
+    _require_own_certificate(parsed, certificate)
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     calling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Members are identified by the node name in their certificate, not by their host name.
@@ -131,18 +133,18 @@ def _read(certificate: Path, key: Path, trusted: Path) -> NodeTls:
     for context in (serving, calling):
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.set_alpn_protocols([PROTOCOL])
-        _trust(context, trusted, DIRECTORY_SETTING)
+        _load_trusted_cas(context, trusted, DIRECTORY_SETTING)
         try:
             context.load_cert_chain(certificate, key, password="")
         except (OSError, ValueError) as error:
             why = f"{key.name} is not the private key, without passphrase, of {certificate.name}"
-            raise _unusable(certificate, f"{why} ({error})") from None
+            raise _certificate_error(certificate, f"{why} ({error})") from None
     return NodeTls(serving, calling, parsed.not_valid_after_utc)
 
 
-def _require_own(certificate: x509.Certificate, path: Path) -> None:
+def _require_own_certificate(certificate: x509.Certificate, path: Path) -> None:
     """Raise `SettingError` if a certificate belongs to another node."""
-    own_uri = certificate_names.uri_of(settings.RS3GW_REGION, identity.load().node_id)
+    own_uri = certificate_names.node_uri(settings.RS3GW_REGION, identity.load().node_id)
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         uris = names.get_values_for_type(x509.UniformResourceIdentifier)
@@ -150,10 +152,12 @@ def _require_own(certificate: x509.Certificate, path: Path) -> None:
         uris = []
     if [uri for uri in uris if uri.startswith(certificate_names.SCHEME)] != [own_uri]:
         owners = ", ".join(uris) or "no node"
-        raise _unusable(path, f"{path.name} is the certificate of {owners}, not of {own_uri}")
+        raise _certificate_error(
+            path, f"{path.name} is the certificate of {owners}, not of {own_uri}"
+        )
 
 
-def _trust(context: ssl.SSLContext, path: Path, setting: str) -> None:
+def _load_trusted_cas(context: ssl.SSLContext, path: Path, setting: str) -> None:
     try:
         context.load_verify_locations(path)
     except OSError as error:
@@ -161,6 +165,6 @@ def _trust(context: ssl.SSLContext, path: Path, setting: str) -> None:
         raise SettingError(setting, str(path), why) from None
 
 
-def _unusable(path: Path, why: str) -> SettingError:
+def _certificate_error(path: Path, why: str) -> SettingError:
     advice = f"create it with: rs3gw cluster_ca issue {identity.load().node_id}"
     return SettingError(DIRECTORY_SETTING, str(path.parent), f"{why}; {advice}")

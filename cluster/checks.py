@@ -23,7 +23,7 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
                 id="cluster.E001",
             )
         )
-    remote_hosts = conf.unreachable_from(advertised, settings.RS3GW_CLUSTER_SEED_NODES)
+    remote_hosts = conf.remote_seed_hosts(advertised, settings.RS3GW_CLUSTER_SEED_NODES)
     if remote_hosts:
         problems.append(
             Warning(

@@ -77,7 +77,7 @@ def host_of(address: str) -> str:
     return address.rpartition(":")[0]
 
 
-def unreachable_from(advertised: str, seeds: Iterable[str]) -> list[str]:
+def remote_seed_hosts(advertised: str, seeds: Iterable[str]) -> list[str]:
     """Return the hosts of the seeds on other machines, if `advertised` is a loopback address."""
     if host_of(advertised) not in LOOPBACK_HOSTS:
         return []
@@ -124,7 +124,7 @@ def metadata() -> Mapping[str, str]:
     return labels
 
 
-class _Keys:
+class _SigningKeys:
     """The secrets that members sign with, as this process last read them."""
 
     def __init__(self) -> None:
@@ -144,17 +144,17 @@ class _Keys:
         self.ended, self.label = tuple(ended), label
 
     def signing(self) -> str:
-        return self._signing or first_key()
+        return self._signing or initial_signing_key()
 
     def accepted(self) -> Sequence[str]:
-        return self._accepted or (first_key(),)
+        return self._accepted or (initial_signing_key(),)
 
 
-keys = _Keys()
+keys = _SigningKeys()
 
 
 @lru_cache(maxsize=1)
-def first_key() -> str:
+def initial_signing_key() -> str:
     """Return the secret with which this node signs before it knows of any rotation.
 
     That is the cluster secret or, for a node that joined with a token, what the region used then.
@@ -182,8 +182,8 @@ def _reset_epoch() -> None:
 
 @receiver(setting_changed)
 @process_state.on_reset
-def forget(**_: object) -> None:
+def clear_cache(**_: object) -> None:
     cluster_config.cache_clear()
     cluster_id.cache_clear()
-    first_key.cache_clear()
+    initial_signing_key.cache_clear()
     keys.forget()

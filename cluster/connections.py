@@ -110,7 +110,9 @@ class TlsConnection(http.client.HTTPSConnection):
             session=session if context is self._tls else None,
         )
         self.sock = encrypted
-        self.node_id = certificate_names.node_in(encrypted.getpeercert(), settings.RS3GW_REGION)
+        self.node_id = certificate_names.certified_node_id(
+            encrypted.getpeercert(), settings.RS3GW_REGION
+        )
 
     def keep_session(self) -> None:
         session = self.sock.session if isinstance(self.sock, ssl.SSLSocket) else None
@@ -128,11 +130,11 @@ def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.cl
     url = urlsplit(address if "://" in address else f"http://{address}")
     host = url.hostname or ""
     if is_member and "://" not in address:
-        encrypted = _to_member(address, host, url.port or 80, timeout_seconds)
+        encrypted = _connect_tls_to_member(address, host, url.port or 80, timeout_seconds)
         if encrypted is not None:
             return encrypted
     elif url.scheme == "https":
-        context = certificates.of_regions().get()
+        context = certificates.region_tls_context().get()
         return TlsConnection(
             host, url.port or 443, timeout_seconds=timeout_seconds, context=context
         )
@@ -140,13 +142,15 @@ def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.cl
     return kind(host, url.port or 80, timeout=timeout_seconds)
 
 
-def _to_member(address: str, host: str, port: int, timeout_seconds: float) -> TlsConnection | None:
+def _connect_tls_to_member(
+    address: str, host: str, port: int, timeout_seconds: float
+) -> TlsConnection | None:
     """Return a TLS connection to a member, None if this one goes without TLS."""
     mode = certificates.mode()
     has_failed_lately = clock.monotonic() < _plain_until.get(address, 0.0)
     if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and has_failed_lately):
         return None
-    context = certificates.own().get().calling
+    context = certificates.node_tls().get().calling
     connection = TlsConnection(host, port, timeout_seconds=timeout_seconds, context=context)
     try:
         connection.connect()
@@ -165,7 +169,7 @@ def fall_back_to_plain(address: str, error: ssl.SSLError) -> None:
         logger.warning("connecting to %s without TLS for a minute: %s", address, error)
 
 
-def is_known_as(connection: http.client.HTTPConnection, node_id: str) -> bool:
+def has_member_certificate(connection: http.client.HTTPConnection, node_id: str) -> bool:
     """Return whether a connection leads to a member, and to `node_id` if given.
 
     Without RS3GW_CLUSTER_TLS=require, nobody has to prove it.

@@ -16,10 +16,10 @@ from rs3gw.common.errors import Rs3gwError
 logger = logging.getLogger(__name__)
 CHECK_SECONDS = 5.0
 T = TypeVar("T")
-_Stamp = tuple[tuple[int, int, int], ...]
+_FileSignatures = tuple[tuple[int, int, int], ...]
 
 
-class Reloading(Generic[T]):
+class ReloadingValue(Generic[T]):
     """A value that `make` loads from files; `make` raises an `Rs3gwError` for unusable ones."""
 
     def __init__(self, paths: Sequence[Path], make: Callable[[], T]) -> None:
@@ -27,7 +27,7 @@ class Reloading(Generic[T]):
         self._make = make
         self._lock = threading.Lock()
         self._made: tuple[T] | None = None
-        self._stamp: _Stamp = ()
+        self._stamp: _FileSignatures = ()
         self._checked_at = 0.0
 
     def get(self) -> T:
@@ -49,15 +49,15 @@ class Reloading(Generic[T]):
         """
         with self._lock:
             self._checked_at = clock.monotonic()
-            stamp = tuple(map(_stamp_of, self._paths))
+            stamp = tuple(map(_file_signature, self._paths))
             if self._made is None:
                 self._made = (self._make(),)
             elif stamp != self._stamp:
-                self._load_again()
+                self._reload_or_keep()
             self._stamp = stamp
             return self._made[0]
 
-    def _load_again(self) -> None:
+    def _reload_or_keep(self) -> None:
         names = ", ".join(path.name for path in self._paths)
         try:
             self._made = (self._make(),)
@@ -67,7 +67,7 @@ class Reloading(Generic[T]):
             logger.info("%s: read again", names)
 
 
-def _stamp_of(path: Path) -> tuple[int, int, int]:
+def _file_signature(path: Path) -> tuple[int, int, int]:
     try:
         found = path.stat()
     except OSError:

@@ -91,7 +91,7 @@ def sign(request: PeerRequest, secret: str) -> dict[str, str]:
     if request.actor:
         headers[HEADER_ACTOR] = str(request.actor)
         headers[HEADER_EPOCH] = str(request.epoch)
-        headers[HEADER_PROOF] = _proof(request, headers[HEADER_SIGNATURE], secret)
+        headers[HEADER_PROOF] = _writer_signature(request, headers[HEADER_SIGNATURE], secret)
     return headers
 
 
@@ -127,14 +127,16 @@ def verify(
         unix_seconds=unix_seconds,
         nonce=headers[HEADER_NONCE],
     )
-    if not _is_same(_signature(request, secret), headers[HEADER_SIGNATURE]):
+    if not _constant_time_equal(_signature(request, secret), headers[HEADER_SIGNATURE]):
         raise SignatureError("The request's signature does not match.")
     if abs(now - unix_seconds) > WINDOW_SECONDS:
         raise SignatureError(f"The sender's clock is {unix_seconds - now:+.0f} s off.")
-    return _with_writer(request, headers, secret)
+    return _verify_writer_headers(request, headers, secret)
 
 
-def _with_writer(request: PeerRequest, headers: Mapping[str, str], secret: str) -> PeerRequest:
+def _verify_writer_headers(
+    request: PeerRequest, headers: Mapping[str, str], secret: str
+) -> PeerRequest:
     """Add the sender's writer id and epoch to a request.
 
     They have their own signature, so that older nodes can still verify the rest.
@@ -146,8 +148,8 @@ def _with_writer(request: PeerRequest, headers: Mapping[str, str], secret: str) 
     except ValueError:
         raise SignatureError("The request's writer id or epoch is not a number.") from None
     proven = replace(request, actor=actor, epoch=epoch)
-    wanted = _proof(proven, headers[HEADER_SIGNATURE], secret)
-    if not _is_same(wanted, headers.get(HEADER_PROOF, "")):
+    wanted = _writer_signature(proven, headers[HEADER_SIGNATURE], secret)
+    if not _constant_time_equal(wanted, headers.get(HEADER_PROOF, "")):
         raise SignatureError("The request's writer id or epoch is not what was signed.")
     return proven
 
@@ -156,7 +158,7 @@ def body_sha256(body: bytes) -> str:
     return hashlib.sha256(body).hexdigest()
 
 
-def _is_same(wanted: str, given: str) -> bool:
+def _constant_time_equal(wanted: str, given: str) -> bool:
     # Texts with other characters than ASCII cannot be compared in constant time, bytes can.
     return hmac.compare_digest(wanted.encode(), given.encode(errors="replace"))
 
@@ -166,7 +168,7 @@ def _signature(request: PeerRequest, secret: str) -> str:
     return hmac.new(key, request.text(), hashlib.sha256).hexdigest()
 
 
-def _proof(request: PeerRequest, signature: str, secret: str) -> str:
+def _writer_signature(request: PeerRequest, signature: str, secret: str) -> str:
     key = derive_key(secret, f"peer/{request.node_id}")
     text = f"rs3gw-writer-v1\n{signature}\n{request.actor}\n{request.epoch}"
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()

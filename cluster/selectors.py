@@ -12,7 +12,7 @@ from django.dispatch import receiver
 from cluster import conf, signing_keys
 from cluster.core import region_wide_settings
 from cluster.core.electorate import Electorate
-from cluster.core.membership import Facts, MemberRecord, Membership, Status
+from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
     LABEL_FEATURES,
     LABEL_SETTINGS,
@@ -22,8 +22,8 @@ from cluster.core.node import (
     Liveness,
     NodeInfo,
     NodeState,
+    combined_state,
     health_of,
-    project,
 )
 from cluster.core.removed_nodes import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
@@ -31,8 +31,8 @@ from rs3gw.common import clock, confirmation, database, identity, process_state,
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
-# What a node reports of itself, as columns of its row and as fields of `Facts` and `NodeInfo`.
-REPORTED = (
+# Self-reported values: columns of the row, and fields of `NodeAttributes` and `NodeInfo`.
+REPORTED_FIELDS = (
     "region",
     "address",
     "is_member",
@@ -42,7 +42,7 @@ REPORTED = (
     "admin_url",
     "metadata",
 )
-_nodes = prepared(Node.objects.annotate(has_secrets=signing_keys.IS_ANY))
+_nodes = prepared(Node.objects.annotate(has_secrets=signing_keys.HAS_SECRETS))
 _removed = prepared(RemovedNode.objects.all())
 
 
@@ -149,13 +149,13 @@ class _Cache:
     def _read(self, now: float) -> Snapshot:
         """Read the table, unless nothing was committed since it was last read."""
         identity.refresh()
-        mark, is_apart = database.commit_marker(), _is_apart()
+        mark, is_apart = database.commit_marker(), _is_isolated()
         version = None if mark is None else (mark, identity.load(), is_apart)
         if version is not None and self._last_read is not None and self._last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
-            signing_keys.learn(is_any=bool(conf.keys.label))
+            signing_keys.refresh_keys(is_any=bool(conf.keys.label))
             return replace(self._last_read[1], read_at=now)
-        fresh = _apart(_read(now)) if is_apart else _read(now)
+        fresh = _isolated_snapshot(_read_snapshot(now)) if is_apart else _read_snapshot(now)
         self._last_read = None if version is None else (version, fresh)
         return fresh
 
@@ -179,7 +179,7 @@ def read() -> Snapshot:
 
 @receiver(setting_changed)
 @process_state.on_reset
-def forget(**_: object) -> None:
+def invalidate_cache(**_: object) -> None:
     """Drop the cached snapshot; call it after this process has changed the table."""
     _cache.clear()
 
@@ -236,7 +236,7 @@ def is_quorum_available() -> bool:
     return now.electorate.is_reached([node.node_id for node in now.routable])
 
 
-def closed_because() -> str:
+def write_refusal_reason() -> str:
     """Return why this node accepts no writes now; "" if it does."""
     return snapshot().closed_because
 
@@ -288,11 +288,11 @@ def info_of(row: Node) -> NodeInfo:
     liveness = Liveness.ALIVE if row.is_self else Liveness(row.liveness)
     copied = ("node_id", "incarnation", "is_self", "disk_free_bytes", "disk_total_bytes")
     return NodeInfo(
-        state=project(lifecycle, liveness),
+        state=combined_state(lifecycle, liveness),
         lifecycle=lifecycle,
         liveness=liveness,
         last_seen=clock.utcnow() if row.is_self else row.last_seen,
-        **{name: getattr(row, name) for name in (*REPORTED, *copied)},
+        **{name: getattr(row, name) for name in (*REPORTED_FIELDS, *copied)},
     )
 
 
@@ -303,8 +303,8 @@ def record_of(row: Node) -> MemberRecord:
         node_id=row.node_id,
         incarnation=row.incarnation,
         status=Status.LEFT if row.state == Lifecycle.LEFT else Status(str(liveness)),
-        facts=Facts(
-            lifecycle=Lifecycle(row.state), **{name: getattr(row, name) for name in REPORTED}
+        facts=NodeAttributes(
+            lifecycle=Lifecycle(row.state), **{name: getattr(row, name) for name in REPORTED_FIELDS}
         ),
     )
 
@@ -319,15 +319,15 @@ def removal_of(row: RemovedNode) -> Removal:
     )
 
 
-def own_facts(
+def own_attributes(
     lifecycle: Lifecycle, *, is_member: bool, labels: Mapping[str, str] | None = None
-) -> Facts:
+) -> NodeAttributes:
     """Return what this node reports of itself.
 
     `labels` are added to its configured metadata, such as that it is stopping.
     """
     s3_url = conf.s3_url()
-    return Facts(
+    return NodeAttributes(
         region=settings.RS3GW_REGION,
         address=settings.RS3GW_CLUSTER_ADVERTISE_ADDR,
         lifecycle=lifecycle,
@@ -340,9 +340,9 @@ def own_facts(
     )
 
 
-def _read(now: float) -> Snapshot:
+def _read_snapshot(now: float) -> Snapshot:
     rows = {row.node_id: row for row in _nodes()}
-    signing_keys.learn(is_any=any(row.has_secrets for row in rows.values()))
+    signing_keys.refresh_keys(is_any=any(row.has_secrets for row in rows.values()))
     own = _own_info(rows.get(identity.load().node_id))
     others: list[NodeInfo] = []
     if conf.is_enabled() and own.lifecycle != Lifecycle.LEFT:
@@ -368,12 +368,12 @@ def _read(now: float) -> Snapshot:
     )
 
 
-def _is_apart() -> bool:
+def _is_isolated() -> bool:
     mark = confirmation.current_mark()
     return conf.is_enabled() and mark is not None and bool(mark.obstacle)
 
 
-def _apart(whole: Snapshot) -> Snapshot:
+def _isolated_snapshot(whole: Snapshot) -> Snapshot:
     """Return the snapshot of a node that serves what it has, without the other members."""
     own = replace(whole.own, state=NodeState.ACTIVE, lifecycle=Lifecycle.ACTIVE, is_member=True)
     return replace(
@@ -392,14 +392,14 @@ def _own_info(row: Node | None) -> NodeInfo:
         return info_of(row)
     # Not started yet: a node without a cluster is complete by itself, any other is starting.
     lifecycle = Lifecycle.STARTING if conf.is_enabled() else Lifecycle.ACTIVE
-    facts = own_facts(lifecycle, is_member=not conf.is_enabled())
+    facts = own_attributes(lifecycle, is_member=not conf.is_enabled())
     return info_of(
         Node(
             node_id=identity.load().node_id,
             state=lifecycle.value,
             incarnation=0,
             is_self=True,
-            **{name: getattr(facts, name) for name in REPORTED},
+            **{name: getattr(facts, name) for name in REPORTED_FIELDS},
         )
     )
 

@@ -96,7 +96,7 @@ class _Call:
     body_hash: str = UNSIGNED_BODY
     headers: Mapping[str, str]
     timeout_seconds: float
-    meanwhile: Callable[[], None] | None = None
+    on_sent: Callable[[], None] | None = None
 
 
 def _as_chunked(chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -142,11 +142,11 @@ class PeerClient:
         body: bytes = b"",
         content_type: str = "application/json",
         timeout_seconds: float = REQUEST_TIMEOUT_SECONDS,
-        meanwhile: Callable[[], None] | None = None,
+        on_sent: Callable[[], None] | None = None,
     ) -> PeerResponse:
         """Send one request and return its whole answer.
 
-        `timeout_seconds` is the longest silence of the peer. `meanwhile` is called after the
+        `timeout_seconds` is the longest silence of the peer. `on_sent` is called after the
         request was sent, before waiting for the answer; again if it is sent again. Raises
         `PeerUnreachable`, or `PeerRefused` for a status of 400 or more.
         """
@@ -157,7 +157,7 @@ class PeerClient:
             body_hash=body_sha256(body),
             headers={"Content-Type": content_type} if body else {},
             timeout_seconds=timeout_seconds,
-            meanwhile=meanwhile,
+            on_sent=on_sent,
         )
         with _as_unreachable(self.address):
             connection, response = self._exchange(call)
@@ -242,7 +242,7 @@ class PeerClient:
         idle = pool.take(self.address)
         if idle is not None:
             try:
-                if self._leads_to_peer(idle):
+                if self._has_expected_certificate(idle):
                     return idle, self._send(idle, call)
                 idle.close()
             except _STALE:
@@ -267,8 +267,8 @@ class PeerClient:
         if connection.sock is not None:
             connection.sock.settimeout(call.timeout_seconds)
         self._send_head(connection, call)
-        if call.meanwhile is not None:
-            call.meanwhile()
+        if call.on_sent is not None:
+            call.on_sent()
         return connection.getresponse()
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
@@ -305,14 +305,16 @@ class PeerClient:
         """Whether the peer is a node of this region."""
         return self._scope == conf.cluster_id() or self._scope.startswith(SCOPE_JOIN)
 
-    def _leads_to_peer(self, connection: http.client.HTTPConnection) -> bool:
-        return not self._is_in_region or connections.is_known_as(connection, self._node_id)
+    def _has_expected_certificate(self, connection: http.client.HTTPConnection) -> bool:
+        return not self._is_in_region or connections.has_member_certificate(
+            connection, self._node_id
+        )
 
     def _connect(self, timeout_seconds: float) -> http.client.HTTPConnection:
         connection = connections.connect(
             self.address, is_member=self._is_in_region, timeout_seconds=timeout_seconds
         )
-        if not self._leads_to_peer(connection):
+        if not self._has_expected_certificate(connection):
             connection.close()
             certified_id = getattr(connection, "node_id", "") or "no node of this region"
             raise PeerUnreachable(

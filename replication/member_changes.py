@@ -17,7 +17,7 @@ def renew_writer_id() -> None:
 
 
 def on_state_changed(node_id: str, new: str) -> None:
-    eviction.note_removal(node_id)
+    eviction.evict_self_if_removed(node_id)
     lanes.ensure_lanes()
     if new == NodeState.ACTIVE:
         link_breakers.on_member_recovered(node_id)
@@ -45,7 +45,7 @@ def save_frontiers_from_gossip(node_id: str, section: object) -> None:
     if not isinstance(section, dict) or node is None or str(node.actor) not in section:
         return
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
-    if writer_ids.is_behind(frontiers):
+    if writer_ids.has_lost_own_changes(frontiers):
         joining.rejoin_as_new()
-    read_repair.note_frontiers(node_id, frontiers)
+    read_repair.record_frontiers(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

@@ -114,9 +114,9 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
         by_schedule: Only request the regular comparison; the next run without it does the work.
     """
     if by_schedule:
-        comparison_jobs.start_by_schedule(random.Random())
+        comparison_jobs.start_scheduled(random.Random())
         return False
-    comparison_jobs.work()
+    comparison_jobs.run_open_jobs()
     return not comparison_jobs.open_comparisons().exists()
 
 
@@ -129,13 +129,13 @@ def sum_index(**_: object) -> bool:
 @background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
 def delete_old_tombstones(**_: object) -> None:
     """Give hidden buckets their names back, and remove old records of deletes."""
-    run_steps(bucket_state.restore_displaced_buckets, log_and_tombstone_cleanup.forget_tombstones)
+    run_steps(bucket_state.restore_displaced_buckets, log_and_tombstone_cleanup.purge_tombstones)
 
 
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
 def delete_obsolete_rows(**_: object) -> None:
     """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
-    log_and_tombstone_cleanup.tidy()
+    log_and_tombstone_cleanup.purge_obsolete_rows()
 
 
 @background_task(

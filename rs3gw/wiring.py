@@ -82,7 +82,7 @@ def connect() -> None:
 def _connect_membership() -> None:
     hooks.copy_from.connect(backfill.copy_from)
     hooks.catch_up_from.connect(gaps.fetch_missing)
-    hooks.review_old_data.connect(returned_members.review)
+    hooks.review_old_data.connect(returned_members.reconcile_after_eviction)
     hooks.is_old_copy.connect(writer_ids.is_old_copy)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
     hooks.may_shrink.connect(gaps.is_handed_over)
@@ -90,28 +90,31 @@ def _connect_membership() -> None:
     hooks.on_leaving.extend(
         [
             drain.flush_member_lanes,
-            gaps.hand_over,
-            leave_handover.copy_out,
+            gaps.wait_for_handover,
+            leave_handover.drain_and_wait,
             queue_sync.hand_over_queues,
         ]
     )
-    transport.refused_as_removed.connect(removal.notice_refusal)
+    transport.refused_as_removed.connect(removal.handle_removed_response)
 
 
 def _connect_gossip() -> None:
     sections: dict[str, tuple[hooks.Produce, hooks.Consume]] = {
-        removal.SECTION: (removal.produce, removal.consume),
-        reachability.SECTION: (reachability.produce, reachability.consume),
-        disk_space.SECTION: (disk_space.produce, disk_space.consume),
-        join_tokens.SECTION: (join_tokens.produce, join_tokens.consume),
-        secret_rotation.SECTION: (secret_rotation.produce, secret_rotation.consume),
+        removal.SECTION: (removal.gossip_section, removal.merge_gossip_section),
+        reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
+        disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
+        join_tokens.SECTION: (join_tokens.gossip_section, join_tokens.merge_gossip_section),
+        secret_rotation.SECTION: (
+            secret_rotation.gossip_section,
+            secret_rotation.merge_gossip_section,
+        ),
         "frontiers": (
             member_changes.frontiers_for_gossip,
             member_changes.save_frontiers_from_gossip,
         ),
         "regions": (version_status.gossip_section, version_status.save_from_gossip),
         "links": (link_reports.gossip_report, link_reports.save_from_gossip),
-        "stability": (eviction.for_gossip, eviction.save_from_gossip),
+        "stability": (eviction.gossip_section, eviction.merge_gossip_section),
         last_use.SECTION: (last_use.gossip_section, last_use.save_from_gossip),
     }
     hooks.gossip_sections.update(sections)
@@ -132,7 +135,7 @@ def _connect_log() -> None:
     region_hooks.gate.connect(Gate)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
-    member_progress.tombstone_retention_reason.connect(comparison_jobs.why_tombstones_stay)
+    member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
 
 
@@ -202,8 +205,8 @@ def _define_jobs() -> None:
         JobKind.AUDIT: JobHandler(work=body_checks.check_all),
         JobKind.REBUILD: JobHandler(work=body_checks.check_all),
         JobKind.REPAIR: JobHandler(work=body_checks.fetch_known_missing),
-        JobKind.DRAIN: JobHandler(work=leave_handover.copy_bodies_out),
-        JobKind.SCRUB: JobHandler(work=scrub.read_all),
+        JobKind.DRAIN: JobHandler(work=leave_handover.run_drain_job),
+        JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
         JobKind.TIERS: JobHandler(work=tier_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }

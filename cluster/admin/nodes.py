@@ -14,7 +14,7 @@ from django.utils.safestring import SafeString
 
 from cluster import selectors
 from cluster.core.node import LABEL_COMMIT, LABEL_PROTOCOL, Liveness
-from cluster.core.protocol_versions import FIRST_ONLY
+from cluster.core.protocol_versions import VERSION_1_ONLY
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
@@ -128,7 +128,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="protocol versions")
     def protocol(self, row: Node) -> str:
-        return str(row.metadata.get(LABEL_PROTOCOL, FIRST_ONLY))
+        return str(row.metadata.get(LABEL_PROTOCOL, VERSION_1_ONLY))
 
     @admin.display(description="S3 endpoint")
     def s3_link(self, row: Node) -> SafeString:
@@ -138,10 +138,10 @@ class NodeAdmin(ReadOnlyModelAdmin):
     def admin_link(self, row: Node) -> SafeString:
         return _link(row.admin_url)
 
-    def has_steer_permission(self, request: HttpRequest) -> bool:
+    def has_manage_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("cluster.change_node")
 
-    @admin.action(description="Replace the cluster secret on all nodes", permissions=["steer"])
+    @admin.action(description="Replace the cluster secret on all nodes", permissions=["manage"])
     def replace_secret(self, request: HttpRequest, queryset: QuerySet[Node]) -> None:
         try:
             secret_rotation.rotate(author=request.user.get_username())
@@ -156,7 +156,9 @@ class NodeAdmin(ReadOnlyModelAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         if request.method == "GET":
-            for reason in filter(None, [selectors.closed_because(), *foreign_seeds.problems()]):
+            for reason in filter(
+                None, [selectors.write_refusal_reason(), *foreign_seeds.problems()]
+            ):
                 self.message_user(request, reason, messages.WARNING)
             if news := secret_rotation.status_text():
                 self.message_user(request, news)
@@ -172,19 +174,19 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
             raise PermissionDenied
         names, views = reachability.matrix()
         known = {(row.observer, row.node_id): row for row in views}
-        rows = [(a, [_view_of(a, b, known.get((a, b))) for b in names]) for a in names]
+        rows = [(a, [_reachability_badge(a, b, known.get((a, b))) for b in names]) for a in names]
         context = {
             **self.admin_site.each_context(request),
             "title": "Connections between nodes",
             "opts": self.opts,
             "names": names,
             "rows": rows if len(names) > 1 else [],
-            "one_way": reachability.asymmetric(views),
+            "one_way": reachability.one_way_links(views),
         }
         return TemplateResponse(request, "cluster/matrix.html", context)
 
 
-def _view_of(observer: str, node_id: str, row: PeerView | None) -> SafeString | str:
+def _reachability_badge(observer: str, node_id: str, row: PeerView | None) -> SafeString | str:
     if observer == node_id:
         return "–"
     if row is None:

@@ -75,7 +75,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
         return self.get_fields(request, obj) if obj else []
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        return self.has_steer_permission(request)
+        return self.has_manage_permission(request)
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         return False
@@ -83,7 +83,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         return False
 
-    def has_steer_permission(self, request: HttpRequest) -> bool:
+    def has_manage_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("cluster.change_jointoken")
 
     def add_view(
@@ -123,7 +123,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
         }
         return secret_page(request, self.admin_site, context)
 
-    @admin.action(description="Approve the waiting node", permissions=["steer"])
+    @admin.action(description="Approve the waiting node", permissions=["manage"])
     def approve(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
         self._apply_to_each(
             request,
@@ -132,11 +132,11 @@ class JoinTokenAdmin(ServiceModelAdmin):
             "Approved {node}. It joins within a few seconds.",
         )
 
-    @admin.action(description="Refuse the waiting node", permissions=["steer"])
+    @admin.action(description="Refuse the waiting node", permissions=["manage"])
     def refuse(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
         self._apply_to_each(request, queryset, join_tokens.refuse, "Refused {node}.")
 
-    @admin.action(description="Revoke", permissions=["steer"])
+    @admin.action(description="Revoke", permissions=["manage"])
     def revoke(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
         self._apply_to_each(request, queryset, join_tokens.revoke, "Revoked the token {token}.")
 

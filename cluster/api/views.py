@@ -42,7 +42,7 @@ class MatrixView(APIView):
     def get(self, request: Request) -> object:
         """Return which nodes hear and reach each other, as reported to the answering node."""
         names, rows = reachability.matrix()
-        return {"nodes": names, "views": rows, "one_way": reachability.asymmetric(rows)}
+        return {"nodes": names, "views": rows, "one_way": reachability.one_way_links(rows)}
 
 
 class NodeView(APIView):

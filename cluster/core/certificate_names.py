@@ -10,17 +10,17 @@ from cluster.core.config import NODE_ID
 SCHEME = "rs3gw://"
 
 
-def uri_of(region: str, node_id: str) -> str:
+def node_uri(region: str, node_id: str) -> str:
     return f"{SCHEME}{region}/{node_id}"
 
 
-def node_in(certificate: Mapping[str, object] | None, region: str) -> str:
+def certified_node_id(certificate: Mapping[str, object] | None, region: str) -> str:
     """Return the node of a region that a certificate belongs to, "" for none.
 
     `certificate` has the form of `ssl.SSLSocket.getpeercert`.
     """
     names = (certificate or {}).get("subjectAltName", ())
-    prefix = uri_of(region, "")
+    prefix = node_uri(region, "")
     node_ids = {
         str(text).removeprefix(prefix)
         for kind, text in (names if isinstance(names, tuple) else ())

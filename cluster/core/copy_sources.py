@@ -13,7 +13,7 @@ NAMES_CHARS_MAX = 250
 
 
 @dataclass(frozen=True, slots=True)
-class Awaited:
+class PendingSources:
     """A joining node waits for `count` of these nodes."""
 
     count: int
@@ -33,15 +33,15 @@ class Awaited:
         )
 
 
-def awaited_from_label(text: str) -> Awaited | None:
+def pending_sources_from_label(text: str) -> PendingSources | None:
     count, _, names = text.partition(":")
     nodes = tuple(filter(None, names.split(",")))
-    return Awaited(int(count), nodes) if count.isdecimal() and nodes else None
+    return PendingSources(int(count), nodes) if count.isdecimal() and nodes else None
 
 
-def awaited(
+def pending_sources(
     own_id: str, member_sets: Iterable[frozenset[str]], copied: Collection[str]
-) -> Awaited | None:
+) -> PendingSources | None:
     """Return which nodes a joining one still has to copy; None if it lacks no confirmed write.
 
     Args:
@@ -56,5 +56,5 @@ def awaited(
         needed = min(len(others), len(members) - majority(len(members)) + 1)
         count = needed - len(members.intersection(copied))
         if count > 0 and (largest is None or count > largest.count):
-            largest = Awaited(count, tuple(sorted(others.difference(copied))))
+            largest = PendingSources(count, tuple(sorted(others.difference(copied))))
     return largest

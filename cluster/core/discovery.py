@@ -11,7 +11,7 @@ from enum import StrEnum
 from cluster.core.node import Lifecycle, NodeInfo
 
 
-class Step(StrEnum):
+class StartupStep(StrEnum):
     CONTACT_SEEDS = "contact_seeds"
     JOIN = "join"
     COMPARE = "compare"
@@ -21,7 +21,7 @@ class Step(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Situation:
+class StartupState:
     """The input of the decision.
 
     Attributes:
@@ -41,22 +41,22 @@ class Situation:
     peers: Sequence[NodeInfo] = ()
 
 
-def next_step(node: Situation) -> Step:
+def next_step(node: StartupState) -> StartupStep:
     if node.lifecycle == Lifecycle.STARTING:
         if not node.has_seeds and not node.peers:
-            return Step.ACTIVATE
+            return StartupStep.ACTIVATE
         if node.has_met_seed or (node.is_member and node.has_tried):
-            return Step.JOIN
-        return Step.CONTACT_SEEDS
+            return StartupStep.JOIN
+        return StartupStep.CONTACT_SEEDS
     if node.lifecycle != Lifecycle.JOINING:
-        return Step.NOTHING
+        return StartupStep.NOTHING
     # A restarted member still has its data and gets missed changes through the lanes, unless it was
     # restored from an old copy. If no node has been active yet, there is nothing to copy.
     if node.peers and not node.has_compared:
-        return Step.COMPARE
+        return StartupStep.COMPARE
     if node.is_member or node.has_copied or not any(peer.is_member for peer in node.peers):
-        return Step.ACTIVATE
-    return Step.COPY
+        return StartupStep.ACTIVATE
+    return StartupStep.COPY
 
 
 def copy_sources(peers: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:

@@ -57,20 +57,20 @@ class Electorate:
 
 def sets_from_header(text: str) -> tuple[frozenset[str], ...]:
     """Read the sets that `to_header` wrote; too long or empty ones are left out."""
-    sets = [_names_in(text, place) for place in (0, 1)]
+    sets = [_node_ids_at(text, place) for place in (0, 1)]
     return tuple(members for members in sets if 0 < len(members) <= MEMBERS_MAX)
 
 
 def joining_from_header(text: str) -> frozenset[str]:
-    return _names_in(text, 2)
+    return _node_ids_at(text, 2)
 
 
-def _names_in(text: str, place: int) -> frozenset[str]:
+def _node_ids_at(text: str, place: int) -> frozenset[str]:
     parts = text.split(";")
     return frozenset(filter(None, parts[place].split(","))) if place < len(parts) else frozenset()
 
 
-def is_settled(electorate: Electorate, agreeing: Iterable[str]) -> bool:
+def is_change_acknowledged(electorate: Electorate, agreeing: Iterable[str]) -> bool:
     """Return whether enough nodes know a change of the membership.
 
     `agreeing` are nodes with the same table, and those that left on their own.

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from cluster.core.node import Liveness
 
 SUSPECT_AFTER_INTERVALS = 2
-VOUCHED_FOR_INTERVALS = 1.5
+INDIRECT_ACK_INTERVALS = 1.5
 
 
 @dataclass(slots=True, kw_only=True)
@@ -33,7 +33,7 @@ class FailureDetector:
         """Watch a new peer as if it had just been heard."""
         self._last_contact.setdefault(node_id, now)
 
-    def vouch(self, node_id: str, now: float) -> None:
+    def record_indirect_ack(self, node_id: str, now: float) -> None:
         """Note that another member reached a peer."""
         self._vouched_at[node_id] = now
 
@@ -69,7 +69,7 @@ class FailureDetector:
     def verdict(self, node_id: str, now: float) -> Liveness:
         silence = now - self._last_contact.get(node_id, now)
         vouched_ago = now - self._vouched_at.get(node_id, -math.inf)
-        is_vouched = vouched_ago <= VOUCHED_FOR_INTERVALS * self.heartbeat_interval_seconds
+        is_vouched = vouched_ago <= INDIRECT_ACK_INTERVALS * self.heartbeat_interval_seconds
         if silence >= self.heartbeat_timeout_seconds and not is_vouched:
             return Liveness.FAILED
         return Liveness.SUSPECT if self.is_silent(node_id, now) else Liveness.ALIVE

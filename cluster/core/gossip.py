@@ -12,8 +12,8 @@ from cluster.core.membership import (
     MalformedMessage,
     MemberRecord,
     Membership,
+    parse_int_field,
     records_from_json,
-    whole_number,
 )
 from cluster.core.node import Liveness, NodeInfo
 
@@ -77,13 +77,13 @@ def choose_peers(
     return tuple([*chosen, seed] if seed else chosen)
 
 
-def opening(own_id: str, table: Membership, sections: Mapping[str, object]) -> GossipMessage:
+def build_request(own_id: str, table: Membership, sections: Mapping[str, object]) -> GossipMessage:
     return GossipMessage(
         incarnation=incarnation_in(table, own_id), digest=table.digest(), sections=sections
     )
 
 
-def answer(own_id: str, table: Membership, message: GossipMessage) -> GossipReply:
+def build_reply(own_id: str, table: Membership, message: GossipMessage) -> GossipReply:
     """Return the reply of a node whose table already contains the message's records."""
     wants_table = bool(message.digest) and message.digest != table.digest()
     return GossipReply(
@@ -94,7 +94,7 @@ def answer(own_id: str, table: Membership, message: GossipMessage) -> GossipRepl
     )
 
 
-def closing(own_id: str, table: Membership, reply: GossipReply) -> GossipMessage | None:
+def build_follow_up(own_id: str, table: Membership, reply: GossipReply) -> GossipMessage | None:
     """Return what the answering node still lacks, None for nothing."""
     if reply.digest == table.digest():
         return None
@@ -118,7 +118,7 @@ def message_from_json(data: object) -> GossipMessage:
     if not isinstance(sections, dict) or len(sections) > SECTIONS_MAX:
         raise MalformedMessage(f"sections must be an object of at most {SECTIONS_MAX} entries.")
     return GossipMessage(
-        incarnation=whole_number(data, "incarnation", INCARNATION_MAX),
+        incarnation=parse_int_field(data, "incarnation", INCARNATION_MAX),
         digest=digest,
         records=records_from_json(data.get("records", [])),
         sections=sections,

@@ -9,7 +9,7 @@ from functools import partial
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin, get_type_hints, is_typeddict
 
-Check = Callable[[Any], Any]
+Validator = Callable[[Any], Any]
 _SCALARS: dict[Any, tuple[tuple[type, ...], str]] = {
     str: ((str,), "a string"),
     int: ((int,), "a whole number"),
@@ -19,24 +19,24 @@ _SCALARS: dict[Any, tuple[tuple[type, ...], str]] = {
 }
 
 
-def checker(shape: Any) -> Check:
+def build_validator(shape: Any) -> Validator:
     """Return a function that returns a value of this shape, or raises `ValueError`."""
     origin, arguments = get_origin(shape), get_args(shape)
     if shape is Any or shape is object:
         return _unchanged
     if shape in _SCALARS:
-        return partial(_require, *_SCALARS[shape])
+        return partial(_require_type, *_SCALARS[shape])
     if is_typeddict(shape):
-        fields = {name: checker(hint) for name, hint in get_type_hints(shape).items()}
-        return partial(_record, fields, shape.__required_keys__)
+        fields = {name: build_validator(hint) for name, hint in get_type_hints(shape).items()}
+        return partial(_validate_record, fields, shape.__required_keys__)
     if origin in (Union, UnionType):
-        return partial(_union, [checker(one) for one in arguments])
+        return partial(_validate_union, [build_validator(one) for one in arguments])
     if origin in (list, Sequence):
-        return partial(_list, checker(arguments[0]))
+        return partial(_validate_list, build_validator(arguments[0]))
     if origin is tuple:
-        return partial(_tuple, [checker(one) for one in arguments])
+        return partial(_validate_tuple, [build_validator(one) for one in arguments])
     if origin in (dict, Mapping):
-        return partial(_mapping, checker(arguments[1]))
+        return partial(_validate_mapping, build_validator(arguments[1]))
     raise TypeError(f"{shape} is not a shape of JSON.")
 
 
@@ -44,14 +44,14 @@ def _unchanged(value: Any) -> Any:
     return value
 
 
-def _require(types: tuple[type, ...], description: str, value: Any) -> Any:
+def _require_type(types: tuple[type, ...], description: str, value: Any) -> Any:
     if type(value) not in types:
         raise ValueError(f"expected {description}")
     return value
 
 
-def _record(fields: Mapping[str, Check], required: frozenset[str], value: Any) -> Any:
-    checked = dict(_require((dict,), "an object", value))
+def _validate_record(fields: Mapping[str, Validator], required: frozenset[str], value: Any) -> Any:
+    checked = dict(_require_type((dict,), "an object", value))
     for name, check in fields.items():
         if name in checked:
             try:
@@ -63,7 +63,7 @@ def _record(fields: Mapping[str, Check], required: frozenset[str], value: Any) -
     return checked
 
 
-def _union(checks: Sequence[Check], value: Any) -> Any:
+def _validate_union(checks: Sequence[Validator], value: Any) -> Any:
     problems = []
     for check in checks:
         try:
@@ -73,15 +73,15 @@ def _union(checks: Sequence[Check], value: Any) -> Any:
     raise ValueError(", or ".join(problems))
 
 
-def _list(check: Check, value: Any) -> Any:
-    return [check(item) for item in _require((list,), "a list", value)]
+def _validate_list(check: Validator, value: Any) -> Any:
+    return [check(item) for item in _require_type((list,), "a list", value)]
 
 
-def _tuple(checks: Sequence[Check], value: Any) -> Any:
-    if len(_require((list,), "a list", value)) != len(checks):
+def _validate_tuple(checks: Sequence[Validator], value: Any) -> Any:
+    if len(_require_type((list,), "a list", value)) != len(checks):
         raise ValueError(f"expected a list of {len(checks)} items")
     return tuple(check(item) for check, item in zip(checks, value, strict=True))
 
 
-def _mapping(check: Check, value: Any) -> Any:
-    return {name: check(item) for name, item in _require((dict,), "an object", value).items()}
+def _validate_mapping(check: Validator, value: Any) -> Any:
+    return {name: check(item) for name, item in _require_type((dict,), "an object", value).items()}

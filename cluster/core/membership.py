@@ -44,7 +44,7 @@ _RANKS = {status: rank for rank, status in enumerate(Status)}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class NodeAttributes:
     """What a node reports of itself.
 
     Attributes:
@@ -87,7 +87,7 @@ class MemberRecord:
     node_id: str
     incarnation: int
     status: Status
-    facts: Facts
+    facts: NodeAttributes
 
     def order_key(self) -> tuple[int, bool, str, int]:
         """Return the position in the total order of which `merge` keeps the greatest."""
@@ -204,29 +204,32 @@ def record_from_json(data: object) -> MemberRecord:
     """Return one record; unknown fields are ignored."""
     if not isinstance(data, dict):
         raise MalformedMessage
-    node_id, address = short_text(data, "node_id"), short_text(data, "address")
+    node_id, address = parse_text_field(data, "node_id"), parse_text_field(data, "address")
     if not NODE_ID.fullmatch(node_id) or not ADDRESS.fullmatch(address):
         raise MalformedMessage(f"{node_id!r} at {address!r} is not a valid node name and address.")
     try:
-        status, lifecycle = Status(short_text(data, "status")), Lifecycle(short_text(data, "state"))
+        status, lifecycle = (
+            Status(parse_text_field(data, "status")),
+            Lifecycle(parse_text_field(data, "state")),
+        )
     except ValueError as error:
         raise MalformedMessage(str(error)) from None
-    facts = Facts(
-        region=short_text(data, "region"),
+    facts = NodeAttributes(
+        region=parse_text_field(data, "region"),
         address=address,
         lifecycle=lifecycle,
         is_member=data.get("is_member") is True,
-        actor=whole_number(data, "actor", ACTOR_MAX),
-        version=short_text(data, "version"),
-        s3_url=short_text(data, "s3_url"),
-        admin_url=short_text(data, "admin_url"),
-        metadata=_labels(data.get("metadata", {})),
+        actor=parse_int_field(data, "actor", ACTOR_MAX),
+        version=parse_text_field(data, "version"),
+        s3_url=parse_text_field(data, "s3_url"),
+        admin_url=parse_text_field(data, "admin_url"),
+        metadata=_parse_labels(data.get("metadata", {})),
     )
-    incarnation = whole_number(data, "incarnation", INCARNATION_MAX)
+    incarnation = parse_int_field(data, "incarnation", INCARNATION_MAX)
     return MemberRecord(node_id=node_id, incarnation=incarnation, status=status, facts=facts)
 
 
-def short_text(data: Mapping[str, object], name: str) -> str:
+def parse_text_field(data: Mapping[str, object], name: str) -> str:
     """Return a text of a message; "" if it is absent."""
     value = data.get(name, "")
     if not isinstance(value, str) or len(value) > TEXT_CHARS_MAX:
@@ -234,7 +237,7 @@ def short_text(data: Mapping[str, object], name: str) -> str:
     return value
 
 
-def whole_number(data: Mapping[str, object], name: str, maximum: int) -> int:
+def parse_int_field(data: Mapping[str, object], name: str, maximum: int) -> int:
     """Return a whole number of a message in [0, maximum]; 0 if it is absent."""
     value = data.get(name, 0)
     if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= maximum:
@@ -242,7 +245,7 @@ def whole_number(data: Mapping[str, object], name: str, maximum: int) -> int:
     return value
 
 
-def _labels(value: object) -> dict[str, str]:
+def _parse_labels(value: object) -> dict[str, str]:
     if not isinstance(value, dict) or len(value) > METADATA_ITEMS_MAX:
         raise MalformedMessage(f"metadata must hold at most {METADATA_ITEMS_MAX} labels.")
     for name, label in value.items():

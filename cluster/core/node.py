@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from cluster.core.copy_sources import Awaited, awaited_from_label
-from cluster.core.protocol_versions import FIRST_ONLY
+from cluster.core.copy_sources import PendingSources, pending_sources_from_label
+from cluster.core.protocol_versions import VERSION_1_ONLY
 
 # Labels that nodes set on themselves. They are metadata, so older releases forward them unchanged.
 LABEL_STOPPING = "rs3gw.stopping"
@@ -67,11 +67,11 @@ TRANSITIONS: Mapping[Lifecycle, frozenset[Lifecycle]] = {
 }
 
 
-def can_become(old: Lifecycle, new: Lifecycle) -> bool:
+def is_valid_transition(old: Lifecycle, new: Lifecycle) -> bool:
     return new in TRANSITIONS[old]
 
 
-def project(lifecycle: Lifecycle, liveness: Liveness) -> NodeState:
+def combined_state(lifecycle: Lifecycle, liveness: Liveness) -> NodeState:
     """Return the visible state; a node that has left appears as leaving."""
     if lifecycle == Lifecycle.LEFT:
         return NodeState.LEAVING
@@ -114,7 +114,7 @@ class NodeInfo:
 
     @property
     def protocol(self) -> str:
-        return self.metadata.get(LABEL_PROTOCOL, FIRST_ONLY)
+        return self.metadata.get(LABEL_PROTOCOL, VERSION_1_ONLY)
 
     @property
     def commit(self) -> str:
@@ -158,10 +158,12 @@ class NodeInfo:
         return "It is copying the data of the other nodes."
 
     @property
-    def awaits(self) -> Awaited | None:
+    def awaits(self) -> PendingSources | None:
         """The nodes that it waits for before it can join; None for none."""
         is_joining = self.lifecycle == Lifecycle.JOINING
-        return awaited_from_label(self.metadata.get(LABEL_AWAITS, "")) if is_joining else None
+        return (
+            pending_sources_from_label(self.metadata.get(LABEL_AWAITS, "")) if is_joining else None
+        )
 
     @property
     def has_all_writes(self) -> bool:

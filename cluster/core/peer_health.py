@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-NEW_SHARE = 0.3
+SMOOTHING_FACTOR = 0.3
 BACK_OFF_SECONDS_MAX = 30.0
 
 
@@ -24,10 +24,10 @@ class PeerHealth:
     failed_at: float = 0.0
     timeout_seconds: float = math.inf
 
-    def after_answer(self, latency_seconds: float) -> "PeerHealth":
+    def after_response(self, latency_seconds: float) -> "PeerHealth":
         """Record an answer, even one that says that the member does not have the body."""
         old = self.latency_seconds or latency_seconds
-        smoothed = (1 - NEW_SHARE) * old + NEW_SHARE * latency_seconds
+        smoothed = (1 - SMOOTHING_FACTOR) * old + SMOOTHING_FACTOR * latency_seconds
         return replace(self, latency_seconds=smoothed, failures=0)
 
     def after_failure(self, now: float, timeout_seconds: float = math.inf) -> "PeerHealth":
@@ -65,11 +65,11 @@ def reading_order(
         health = known.get(node_id, PeerHealth())
         is_holder = node_id in preferred
         place = preferred.index(node_id) if is_holder else len(preferred)
-        slowness = _doublings(health.latency_seconds)
+        slowness = _latency_bucket(health.latency_seconds)
         return health.is_backing_off(now), not is_holder, slowness, place, node_id
 
     return sorted(node_ids, key=rank)
 
 
-def _doublings(latency_seconds: float) -> int:
+def _latency_bucket(latency_seconds: float) -> int:
     return max(0, round(math.log2(max(latency_seconds, 0.001) / 0.001)))

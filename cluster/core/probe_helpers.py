@@ -8,8 +8,8 @@ from cluster.core.node import Liveness, NodeInfo
 
 HELPERS = 2
 FLAP_WINDOW = timedelta(minutes=10)
-HOLD = timedelta(seconds=15)
-HOLD_MAX = timedelta(minutes=5)
+FLAP_PENALTY = timedelta(seconds=15)
+FLAP_PENALTY_MAX = timedelta(minutes=5)
 
 
 def choose_helpers(peers: Sequence[NodeInfo], silent: str, rng: random.Random) -> list[NodeInfo]:
@@ -21,7 +21,7 @@ def recent_failures(failures: Sequence[datetime], now: datetime) -> list[datetim
     return [at for at in failures if now - FLAP_WINDOW < at <= now]
 
 
-def held_until(failures: Sequence[datetime], now: datetime, *, limit: int) -> datetime | None:
+def flap_penalty_end(failures: Sequence[datetime], now: datetime, *, limit: int) -> datetime | None:
     """Return until when an unstable peer is not used although it answers again.
 
     The time doubles with each failure from the `limit`-th on within `FLAP_WINDOW`. Below that there
@@ -31,4 +31,4 @@ def held_until(failures: Sequence[datetime], now: datetime, *, limit: int) -> da
     if limit <= 0 or excess < 0:
         return None
     doublings = 1 << min(excess, 16)
-    return now + min(HOLD * doublings, HOLD_MAX)
+    return now + min(FLAP_PENALTY * doublings, FLAP_PENALTY_MAX)

@@ -8,32 +8,32 @@ import re
 
 OLDEST = 1
 NEWEST = 1
-FIRST_ONLY = "1-1"
+VERSION_1_ONLY = "1-1"
 HEADER = "X-Rs3gw-Protocol"
 _RANGE = re.compile(r"([0-9]{1,4})-([0-9]{1,4})")
 
 
-def own() -> str:
+def supported_range() -> str:
     return f"{OLDEST}-{NEWEST}"
 
 
 def advertised() -> str:
     """Return the versions that this node reports; "" for version 1 only."""
-    return "" if own() == FIRST_ONLY else own()
+    return "" if supported_range() == VERSION_1_ONLY else supported_range()
 
 
-def agreed(theirs: str) -> int:
+def negotiate(theirs: str) -> int:
     """Return the newest version that both speak; 0 if there is none."""
-    oldest, newest = _read(theirs)
+    oldest, newest = _parse_range(theirs)
     version = min(NEWEST, newest)
     return version if version >= max(OLDEST, oldest) else 0
 
 
 def is_older(theirs: str) -> bool:
     """Return whether a peer without a common version is the one to upgrade."""
-    return _read(theirs)[1] < OLDEST
+    return _parse_range(theirs)[1] < OLDEST
 
 
-def _read(theirs: str) -> tuple[int, int]:
-    match = _RANGE.fullmatch(theirs or FIRST_ONLY)
+def _parse_range(theirs: str) -> tuple[int, int]:
+    match = _RANGE.fullmatch(theirs or VERSION_1_ONLY)
     return (int(match[1]), int(match[2])) if match else (0, 0)

@@ -27,7 +27,9 @@ class Occupant(StrEnum):
     ORIGINAL = "original"
 
 
-def decide(records: Sequence[MemberRecord | None], occupants: dict[str, Occupant]) -> Verdict:
+def readmission_verdict(
+    records: Sequence[MemberRecord | None], occupants: dict[str, Occupant]
+) -> Verdict:
     """Return the verdict.
 
     Args:

@@ -14,7 +14,7 @@ from cluster.core.membership import (
     RECORDS_MAX,
     TEXT_CHARS_MAX,
     MalformedMessage,
-    whole_number,
+    parse_int_field,
 )
 
 
@@ -102,8 +102,8 @@ def removal_from_json(data: object) -> Removal:
         raise MalformedMessage(f"{node_id!r} is not a valid node name.")
     if not isinstance(removed_by, str) or len(removed_by) > TEXT_CHARS_MAX:
         raise MalformedMessage("by must be a short text.")
-    epoch = whole_number(data, "epoch", INCARNATION_MAX)
-    actor = whole_number(data, "actor", ACTOR_MAX)
+    epoch = parse_int_field(data, "epoch", INCARNATION_MAX)
+    actor = parse_int_field(data, "actor", ACTOR_MAX)
     if not epoch or not actor:
         raise MalformedMessage("A removal must have an epoch and a writer id.")
     return Removal(
@@ -111,5 +111,5 @@ def removal_from_json(data: object) -> Removal:
         actor=actor,
         epoch=epoch,
         removed_by=removed_by,
-        at_ms=whole_number(data, "at_ms", INCARNATION_MAX),
+        at_ms=parse_int_field(data, "at_ms", INCARNATION_MAX),
     )

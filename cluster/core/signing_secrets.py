@@ -8,7 +8,7 @@ on the way. A member that is down delays the rotation, not the requests.
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from cluster.core.membership import MalformedMessage, whole_number
+from cluster.core.membership import MalformedMessage, parse_int_field
 
 # By then, no process of a member signs with the previous secret any more.
 GRACE_MS = 60_000
@@ -55,7 +55,7 @@ class ClusterSecret:
 
 
 @dataclass(frozen=True, slots=True)
-class Use:
+class SecretUsage:
     """The names of the newest secret that a node has, and of the one it signs with.
 
     Both are "" for a node that does not report them.
@@ -68,23 +68,23 @@ class Use:
         return f"{self.newest} {self.signing}"
 
     @classmethod
-    def from_label(cls, text: str) -> "Use":
+    def from_label(cls, text: str) -> "SecretUsage":
         """Read what `to_label` wrote; any other text is empty."""
         newest, _, signing = text.partition(" ")
         return cls(newest, signing) if signing else cls()
 
 
-def use_of(known: Iterable[ClusterSecret]) -> Use:
+def secret_usage(known: Iterable[ClusterSecret]) -> SecretUsage:
     newest = max(known, key=ClusterSecret.order)
-    return Use(newest.name, signing(known).name)
+    return SecretUsage(newest.name, signing_secret(known).name)
 
 
-def signing(known: Iterable[ClusterSecret]) -> ClusterSecret:
+def signing_secret(known: Iterable[ClusterSecret]) -> ClusterSecret:
     return max(known, key=lambda each: (each.signs_from_ms > 0, each.order()))
 
 
-def settled(
-    known: Sequence[ClusterSecret], others: Collection[Use], now_ms: int
+def advance_rotation(
+    known: Sequence[ClusterSecret], others: Collection[SecretUsage], now_ms: int
 ) -> tuple[ClusterSecret, ...]:
     """Return this node's secrets after comparing them with what the other members report."""
     newest = max(known, key=ClusterSecret.order)
@@ -106,16 +106,16 @@ def settled(
 def secrets_from_json(data: object) -> tuple[ClusterSecret, ...]:
     if not isinstance(data, list) or len(data) > SECRETS_MAX:
         raise MalformedMessage(f"secrets must be a list of at most {SECRETS_MAX}.")
-    return tuple(map(_secret_from, data))
+    return tuple(map(_secret_from_json, data))
 
 
-def _secret_from(data: object) -> ClusterSecret:
+def _secret_from_json(data: object) -> ClusterSecret:
     if not isinstance(data, dict):
         raise MalformedMessage
     name, sealed, made_by = (str(data.get(key, "")) for key in ("name", "sealed", "made_by"))
     if len(name) != NAME_CHARS or not 0 < len(sealed) <= SEALED_CHARS_MAX:
         raise MalformedMessage("a secret must have a name of 8 characters and be encrypted.")
-    made_at_ms = whole_number(data, "made_at_ms", MS_MAX)
+    made_at_ms = parse_int_field(data, "made_at_ms", MS_MAX)
     return ClusterSecret(
         name=name, sealed=sealed, made_by=made_by[:PERSON_CHARS_MAX], made_at_ms=made_at_ms
     )

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
 from cluster.core.config import ADDRESS, NODE_ID
-from cluster.core.membership import MalformedMessage, short_text, whole_number
+from cluster.core.membership import MalformedMessage, parse_int_field, parse_text_field
 from rs3gw.common.errors import Rs3gwError
 
 PREFIX = "rs3gw-join"
@@ -111,7 +111,7 @@ def merge(ours: JoinToken, theirs: JoinToken) -> JoinToken:
     return max(ours, theirs, key=JoinToken.order_key)
 
 
-def parse(text: str) -> tuple[str, str]:
+def parse_token(text: str) -> tuple[str, str]:
     """Return the id and the secret of a token; raises `BadToken`."""
     match = _TOKEN.fullmatch(text.strip())
     if match is None:
@@ -119,7 +119,7 @@ def parse(text: str) -> tuple[str, str]:
     return match[1], match[2]
 
 
-def write(token_id: str, secret: str) -> str:
+def format_token(token_id: str, secret: str) -> str:
     return f"{PREFIX}.{token_id}.{secret}"
 
 
@@ -136,7 +136,8 @@ def candidate_from_json(data: object) -> Candidate:
     if not isinstance(data, dict):
         raise MalformedMessage
     fields = {
-        name: short_text(data, name) for name in ("fingerprint", "node_id", "address", "version")
+        name: parse_text_field(data, name)
+        for name in ("fingerprint", "node_id", "address", "version")
     }
     is_node = NODE_ID.fullmatch(fields["node_id"]) and ADDRESS.fullmatch(fields["address"])
     if not is_node or not _FINGERPRINT.fullmatch(fields["fingerprint"]):
@@ -154,24 +155,24 @@ def tokens_from_json(data: object) -> tuple[JoinToken, ...]:
 
 def token_from_json(data: object) -> JoinToken:
     """Return one token; unknown fields are ignored."""
-    if not isinstance(data, dict) or not is_token_id(short_text(data, "token_id")):
+    if not isinstance(data, dict) or not is_token_id(parse_text_field(data, "token_id")):
         raise MalformedMessage("A join token has an id of 12 hexadecimal digits.")
     try:
-        state = TokenState(short_text(data, "state"))
+        state = TokenState(parse_text_field(data, "state"))
     except ValueError as error:
         raise MalformedMessage(str(error)) from None
     node = data.get("node")
     if node is None and state not in {TokenState.OPEN, TokenState.REVOKED}:
         raise MalformedMessage(f"A token that is {state} must name a node.")
     return JoinToken(
-        token_id=short_text(data, "token_id"),
-        sealed_key=short_text(data, "key"),
-        created_by=short_text(data, "created_by"),
-        created_at_ms=whole_number(data, "created_at_ms", TIME_MS_MAX),
-        expires_at_ms=whole_number(data, "expires_at_ms", TIME_MS_MAX),
+        token_id=parse_text_field(data, "token_id"),
+        sealed_key=parse_text_field(data, "key"),
+        created_by=parse_text_field(data, "created_by"),
+        created_at_ms=parse_int_field(data, "created_at_ms", TIME_MS_MAX),
+        expires_at_ms=parse_int_field(data, "expires_at_ms", TIME_MS_MAX),
         is_preapproved=data.get("is_preapproved") is True,
         state=state,
         candidate=None if node is None else candidate_from_json(node),
-        changed_by=short_text(data, "changed_by"),
-        changed_at_ms=whole_number(data, "changed_at_ms", TIME_MS_MAX),
+        changed_by=parse_text_field(data, "changed_by"),
+        changed_at_ms=parse_int_field(data, "changed_at_ms", TIME_MS_MAX),
     )

@@ -114,16 +114,16 @@ def signed(
                 peer = _verify(request, scopes)
                 _require_certificate(request, peer)
                 if needs_confirmation and not confirmation.is_confirmed():
-                    return problem(503, confirmation.NodeUnconfirmed(UNCONFIRMED))
-                removal = _removal_of(peer)
+                    return error_response(503, confirmation.NodeUnconfirmed(UNCONFIRMED))
+                removal = _sender_removal(peer)
                 if removal is not None:
-                    return _refused_as_removed(removal)
+                    return _removed_response(removal)
                 content = _read_body(request, peer, is_stream=body == "stream")
                 _use_nonce(peer)
             except SignatureError as error:
-                return problem(401, error)
+                return error_response(401, error)
             except BodyTooLarge as error:
-                return problem(413, error)
+                return error_response(413, error)
             request_ids.resume(request.META.get(request_ids.ENVIRON_KEY, ""))
             verified = cast("SignedRequest", request)
             verified.peer, verified.peer_body = peer, content
@@ -132,7 +132,7 @@ def signed(
             except Rs3gwError as error:
                 if not error.retryable:
                     raise
-                response = problem(503, error)
+                response = error_response(503, error)
             if protocol_versions.advertised():
                 response.headers[protocol_versions.HEADER] = protocol_versions.advertised()
             return response
@@ -142,11 +142,11 @@ def signed(
     return decorate
 
 
-def problem(status: int, error: Rs3gwError) -> JsonResponse:
+def error_response(status: int, error: Rs3gwError) -> JsonResponse:
     return JsonResponse({"code": error.code, "message": error.message}, status=status)
 
 
-def _removal_of(peer: PeerRequest) -> Removal | None:
+def _sender_removal(peer: PeerRequest) -> Removal | None:
     """Return how the sender was removed, None if it was not."""
     if peer.scope != conf.cluster_id() or not conf.is_enabled():
         return None
@@ -159,7 +159,7 @@ def _removal_of(peer: PeerRequest) -> Removal | None:
     return snapshot.removals.find(peer.node_id, row.actor) if row is not None and has_left else None
 
 
-def _refused_as_removed(removal: Removal) -> JsonResponse:
+def _removed_response(removal: Removal) -> JsonResponse:
     message = (
         f"{removal.node_id} was removed from the cluster by {removal.removed_by} (epoch "
         f"{removal.epoch}); run `rs3gw join` on that node to make it a member again."
@@ -171,7 +171,7 @@ def _refused_as_removed(removal: Removal) -> JsonResponse:
 def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     """Return the verified request. During a rotation, one of several secrets may have signed it."""
     try:
-        return _verified_by_any(request, scopes)
+        return _verify_with_any_secret(request, scopes)
     except SignatureError:
         if request.headers.get(request_signing.HEADER_SCOPE) != conf.cluster_id():
             raise
@@ -179,7 +179,7 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     if clock.monotonic() - selectors.snapshot().read_at >= REREAD_SECONDS:
         selectors.read()
     try:
-        return _verified_by_any(request, scopes)
+        return _verify_with_any_secret(request, scopes)
     except SignatureError:
         if any(_is_signed_with(request, secret) for secret in conf.keys.ended):
             raise SecretReplaced from None
@@ -188,20 +188,20 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
 
 def _is_signed_with(request: HttpRequest, secret: str) -> bool:
     try:
-        _verified(request, secret)
+        _verify_with_secret(request, secret)
     except SignatureError:
         return False
     return True
 
 
-def _verified_by_any(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
-    first, *others = _secrets_of(request.headers.get(request_signing.HEADER_SCOPE, ""), scopes) or [
-        ""
-    ]
+def _verify_with_any_secret(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
+    first, *others = _secrets_for_scope(
+        request.headers.get(request_signing.HEADER_SCOPE, ""), scopes
+    ) or [""]
     for secret in others:
         with contextlib.suppress(SignatureError):
-            return _verified(request, secret)
-    return _verified(request, first)
+            return _verify_with_secret(request, secret)
+    return _verify_with_secret(request, first)
 
 
 def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
@@ -212,7 +212,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
     if peer.scope != conf.cluster_id():
         return
     certificate = request.META.get(PEER_CERTIFICATE)
-    certified_id = certificate_names.node_in(certificate, str(settings.RS3GW_REGION))
+    certified_id = certificate_names.certified_node_id(certificate, str(settings.RS3GW_REGION))
     is_needed = certificates.mode() is certificates.TlsMode.REQUIRE
     if certified_id != peer.node_id and (certificate or is_needed):
         presented = (
@@ -224,7 +224,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
         )
 
 
-def _verified(request: HttpRequest, secret: str) -> PeerRequest:
+def _verify_with_secret(request: HttpRequest, secret: str) -> PeerRequest:
     return request_signing.verify(
         method=request.method or "",
         target=request.META.get("RAW_URI") or request.get_full_path(),
@@ -234,18 +234,18 @@ def _verified(request: HttpRequest, secret: str) -> PeerRequest:
     )
 
 
-def _secrets_of(scope: str, scopes: Collection[str]) -> Sequence[str]:
+def _secrets_for_scope(scope: str, scopes: Collection[str]) -> Sequence[str]:
     if scope == conf.cluster_id():
         selectors.snapshot()  # This lets the process know which secrets have ended.
         return conf.keys.accepted() if SCOPE_CLUSTER in scopes else []
     prefix, colon, name = scope.partition(":")
     if scope and not colon:
-        raise _refuse_other_cluster()
+        raise _wrong_cluster_error()
     resolver = _resolvers.get(prefix) if prefix in scopes else None
     return resolver(name) if resolver is not None and name else []
 
 
-def _refuse_other_cluster() -> WrongCluster:
+def _wrong_cluster_error() -> WrongCluster:
     """Return the refusal, and log it at most once a minute."""
     global _other_cluster_logged_at
     error, now = WrongCluster(), clock.monotonic()

@@ -8,7 +8,7 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
 from cluster.core.membership import MalformedMessage
-from cluster.peer.auth import SignedRequest, problem, signed
+from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, serve
 from cluster.peer.views import STATUSES
 from cluster.rpc.membership_endpoints import INTRODUCE
@@ -23,7 +23,7 @@ REQUESTS_PER_MINUTE = 180
 CALLERS_MAX = 1000
 
 
-class Allowance:
+class RateLimiter:
     """Allows a number of requests a minute for each caller, and ten times as many in total."""
 
     def __init__(self, per_minute: int) -> None:
@@ -48,13 +48,13 @@ class Allowance:
         self._counts, self._total = {}, 0
 
 
-_allowance = process_state.resettable(
-    shared_state.in_supervisor(__name__, Allowance(REQUESTS_PER_MINUTE))
+_rate_limiter = process_state.resettable(
+    shared_state.in_supervisor(__name__, RateLimiter(REQUESTS_PER_MINUTE))
 )
-_counting = threading.Lock()
+_rate_limiter_lock = threading.Lock()
 
 
-class TooOften(Rs3gwError):
+class TooManyRequests(Rs3gwError):
     code = "TooOften"
     retryable = True
     default_message = "Too many requests to join. Wait for a minute."
@@ -64,9 +64,9 @@ class TooOften(Rs3gwError):
 def introduce(request: HttpRequest) -> HttpResponseBase:
     """Let in a node that proves a join token, or tell it to wait."""
     # The limit comes first, so that no other work is done for a caller who exceeds it.
-    with _counting:
-        is_allowed = _allowance.take(str(request.META.get("REMOTE_ADDR", "")), clock.monotonic())
-    return _admit(request) if is_allowed else problem(429, TooOften())
+    with _rate_limiter_lock:
+        is_allowed = _rate_limiter.take(str(request.META.get("REMOTE_ADDR", "")), clock.monotonic())
+    return _admit(request) if is_allowed else error_response(429, TooManyRequests())
 
 
 @signed(scopes=INTRODUCE.scopes)
@@ -74,12 +74,14 @@ def introduce(request: HttpRequest) -> HttpResponseBase:
 def _admit(request: SignedRequest) -> HttpResponse:
     if len(request.peer_body) > BODY_BYTES_MAX:
         message = f"A request to join may have at most {BODY_BYTES_MAX} bytes."
-        return problem(400, MalformedMessage(message))
-    response = _answer.respond(request)
+        return error_response(400, MalformedMessage(message))
+    response = _join_handler.respond(request)
     response["Cache-Control"] = "no-store"
     return response
 
 
 @serve(INTRODUCE, STATUSES, malformed=MalformedMessage)
-def _answer(caller: Caller, request: dict[str, Any]) -> dict[str, Any]:
-    return token_admission.introduce(caller.scope.partition(":")[2], caller.node_id, request)
+def _join_handler(caller: Caller, request: dict[str, Any]) -> dict[str, Any]:
+    return token_admission.handle_join_request(
+        caller.scope.partition(":")[2], caller.node_id, request
+    )

@@ -15,7 +15,7 @@ from django.http import HttpResponse, HttpResponseNotAllowed
 from django.urls import URLPattern, path
 
 from cluster.core.membership import MalformedMessage
-from cluster.peer.auth import PeerView, SignedRequest, problem, signed
+from cluster.peer.auth import PeerView, SignedRequest, error_response, signed
 from cluster.rpc import Endpoint
 from cluster.rpc.body_formats import PARSE_ERRORS, Query
 from rs3gw.common.errors import Rs3gwError
@@ -78,7 +78,7 @@ class Handler(Generic[Request, Answer]):
             status = self._status_of(error)
             if status is None:
                 raise
-            return problem(status, error)
+            return error_response(status, error)
         return HttpResponse(body, content_type=answer.content_type)
 
     def _status_of(self, error: Rs3gwError) -> int | None:

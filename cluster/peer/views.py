@@ -8,8 +8,8 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.http import require_GET
 
 from cluster import selectors
-from cluster.core.gossip import GossipMessage, GossipReply, answer
-from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, whole_number
+from cluster.core.gossip import GossipMessage, GossipReply, build_reply
+from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, parse_int_field
 from cluster.core.node import Lifecycle
 from cluster.models import Node
 from cluster.peer.auth import UNCONFIRMED, signed
@@ -29,7 +29,7 @@ from cluster.rpc.membership_endpoints import (
     ProbeRequest,
 )
 from cluster.services import hooks, last_seen, member_table, probing, token_votes
-from cluster.services.errors import ClusterConflict, NodeTaken, require_enabled
+from cluster.services.errors import ClusterConflict, NodeIdTaken, require_enabled
 from cluster.services.token_votes import VOTE, VoteAnswer, VoteRequest
 from rs3gw.common import confirmation, identity
 from rs3gw.common.errors import Rs3gwError
@@ -43,7 +43,7 @@ def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
     """Note that a peer is up; answer with this node's state and a digest of its table."""
     require_enabled()
     sender = caller.node_id
-    incarnation = whole_number(heartbeat, "incarnation", INCARNATION_MAX)
+    incarnation = parse_int_field(heartbeat, "incarnation", INCARNATION_MAX)
     snapshot = selectors.snapshot()
     row = snapshot.rows.get(sender)
     last_seen.record_contact(sender, incarnation, row)
@@ -68,14 +68,14 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
             _, consume = hooks.gossip_sections[name]
             consume(sender, value)
     if message.records:
-        member_table.absorb(message.records)
+        member_table.merge_peer_records(message.records)
     snapshot = selectors.read() if message.records else selectors.snapshot()
     last_seen.record_contact(sender, message.incarnation, snapshot.rows.get(sender))
-    reply = answer(snapshot.own.node_id, snapshot.table, message)
+    reply = build_reply(snapshot.own.node_id, snapshot.table, message)
     if reply.records:
         # The snapshot may be half a second old: read it again before sending the whole table.
         snapshot = selectors.read()
-        reply = answer(snapshot.own.node_id, snapshot.table, message)
+        reply = build_reply(snapshot.own.node_id, snapshot.table, message)
     return reply
 
 
@@ -89,19 +89,19 @@ def receive_join(caller: Caller, record: MemberRecord) -> MemberTable:
     sender = caller.node_id
     _require_own_record(sender, record)
     row = snapshot.rows.get(sender)
-    if row is not None and _is_other_node(row, record):
-        raise NodeTaken(
+    if row is not None and _is_name_conflict(row, record):
+        raise NodeIdTaken(
             f"{sender} is the name of a node that is up at {row.address}. Give the node at "
             f"{record.facts.address} another RS3GW_CLUSTER_NODE_ID."
         )
     return _merge_record(record)
 
 
-def _is_other_node(row: Node, record: MemberRecord) -> bool:
+def _is_name_conflict(row: Node, record: MemberRecord) -> bool:
     """Return whether a record comes from another machine than the node of that name."""
     is_alike = row.actor == record.facts.actor or row.address == record.facts.address
     return not is_alike and (
-        row.is_self or (row.state != Lifecycle.LEFT and member_table.is_fresh(row))
+        row.is_self or (row.state != Lifecycle.LEFT and member_table.was_seen_recently(row))
     )
 
 
@@ -111,7 +111,7 @@ def receive_probe(caller: Caller, request: ProbeRequest) -> ProbeAnswer:
     require_enabled()
     known = {node.node_id: node for node in selectors.peers() if node.node_id != caller.node_id}
     asked = [known[name] for name in request["nodes"][:PROBED_MAX] if name in known]
-    return {"heard": probing.reached_from_here(asked)}
+    return {"heard": probing.probe_directly(asked)}
 
 
 @serve(LEAVE, STATUSES, malformed=MalformedMessage)
@@ -131,7 +131,7 @@ def _require_own_record(sender: str, record: MemberRecord) -> None:
 
 def _merge_record(record: MemberRecord) -> MemberTable:
     if record.node_id != identity.load().node_id:
-        member_table.absorb([record])
+        member_table.merge_peer_records([record])
     snapshot = selectors.read()
     last_seen.record_contact(record.node_id, record.incarnation, snapshot.rows.get(record.node_id))
     return snapshot.own.node_id, tuple(selectors.read().table)

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 from django.core.serializers.json import DjangoJSONEncoder
 
-from cluster.core.json_shapes import checker
+from cluster.core.json_shapes import build_validator
 from cluster.core.membership import MalformedMessage
 
 T = TypeVar("T")
@@ -56,14 +56,14 @@ class Query(Generic[T]):
 
 def json_of(shape: type[T], *, is_compact: bool = False) -> Format[T]:
     """Return JSON of a shape, usually a `TypedDict`; see `cluster.core.json_shapes`."""
-    check = checker(shape)
+    check = build_validator(shape)
     encoder = DjangoJSONEncoder(separators=(",", ":") if is_compact else None)
     return Format(lambda value: encoder.encode(value).encode(), lambda d: check(json.loads(d)))
 
 
 def query_of(shape: type[T]) -> Query[T]:
     """Return the query string of a `TypedDict` of `str` and `int`. A bad number is left out."""
-    hints, check = get_type_hints(shape), checker(shape)
+    hints, check = get_type_hints(shape), build_validator(shape)
 
     def decode(query: Mapping[str, Any]) -> T:
         fields = {}

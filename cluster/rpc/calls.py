@@ -140,10 +140,10 @@ class PendingCalls(Generic[Answer]):
             )
             errors = dict(replies.errors)
             if not is_done and left_seconds <= seconds_max:
-                errors |= {name: self.timeout_of(name) for name in self._pending}
+                errors |= {name: self.timeout_error(name) for name in self._pending}
             return Replies(dict(replies.answers), errors, dict(replies.round_trip_seconds))
 
-    def timeout_of(self, name: str) -> PeerTimeout:
+    def timeout_error(self, name: str) -> PeerTimeout:
         return PeerTimeout(f"{name} does not answer within {self._timeout_seconds:g} s.")
 
     def add_answer(self, name: str, answer: Answer, round_trip_seconds: float) -> None:
@@ -176,7 +176,7 @@ def start_calls(
         started = clock.monotonic()
         try:
             if started >= pending.deadline:
-                raise pending.timeout_of(name)
+                raise pending.timeout_error(name)
             answer = _call(peer, endpoint, encoded, timeout)
             if on_answer is not None:
                 on_answer(name, answer)
@@ -244,16 +244,16 @@ def _send(
             body=body,
             content_type=content_type,
             timeout_seconds=timeout,
-            meanwhile=on_sent,
+            on_sent=on_sent,
         )
     except PeerUnreachable as error:
         is_timeout = isinstance(error, PeerTimeout)
         recent_failures.record_failure(name, timeout_seconds=timeout if is_timeout else math.inf)
         raise
     except PeerError:
-        recent_failures.record_answer(name)
+        recent_failures.record_response(name)
         raise
-    recent_failures.record_answer(name)
+    recent_failures.record_response(name)
     return response
 
 

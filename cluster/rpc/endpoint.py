@@ -39,7 +39,7 @@ class Endpoint(Generic[Request, Answer]):
     def parsed_by(self, parse: Callable[[Answer], Parsed]) -> "Endpoint[Request, Parsed]":
         """Return this endpoint for a caller that parses further; an error is a broken answer."""
         untyped = cast("Endpoint[Request, Any]", self)
-        return replace(untyped, answer=self.answer.converted(parse, _not_served))
+        return replace(untyped, answer=self.answer.converted(parse, _fail_if_served))
 
     def encode(self, request: Request) -> tuple[str, bytes, str]:
         """Return the target, the body and the content type of a request."""
@@ -52,5 +52,5 @@ class Endpoint(Generic[Request, Answer]):
         return path, self.request.encode(request), self.request.content_type
 
 
-def _not_served(_: object) -> NoReturn:
+def _fail_if_served(_: object) -> NoReturn:
     raise AssertionError("An endpoint from parsed_by is only for callers.")

@@ -12,7 +12,7 @@ from cluster.rpc.membership_endpoints import GOSSIP
 from cluster.services import removal
 from cluster.transport import PeerClient
 
-ANSWER_SECONDS_MAX = 1.0
+TIMEOUT_SECONDS = 1.0
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
 
@@ -22,27 +22,29 @@ def announce(node_id: str = "") -> None:
     snapshot = selectors.read()
     record = snapshot.table.get(node_id or snapshot.own.node_id)
     assert record is not None
-    _gossip((record,), {removal.SECTION: removal.produce()} if len(snapshot.removals) else {})
+    _gossip_to_all(
+        (record,), {removal.SECTION: removal.gossip_section()} if len(snapshot.removals) else {}
+    )
 
 
-def share(section: str, value: object) -> None:
+def send_section(section: str, value: object) -> None:
     """Send a section of the gossip now. Peers that are down get it in a later round."""
-    _gossip((), {section: value})
+    _gossip_to_all((), {section: value})
 
 
-def _gossip(records: tuple[MemberRecord, ...], sections: Mapping[str, object]) -> None:
+def _gossip_to_all(records: tuple[MemberRecord, ...], sections: Mapping[str, object]) -> None:
     snapshot = selectors.read()
     message = GossipMessage(
         incarnation=snapshot.own.incarnation, records=records, sections=sections
     )
-    post(snapshot.peers, GOSSIP, message)
+    call_nodes(snapshot.peers, GOSSIP, message)
 
 
-def post(
+def call_nodes(
     nodes: Iterable[NodeInfo],
     endpoint: Endpoint[Request, Answer],
     request: Request,
-    timeout_seconds: float = ANSWER_SECONDS_MAX,
+    timeout_seconds: float = TIMEOUT_SECONDS,
 ) -> dict[str, Answer]:
     """Call whichever node is at each node's address; return the answers by node id."""
     node_ids = {node.address: node.node_id for node in nodes}

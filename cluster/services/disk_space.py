@@ -14,7 +14,7 @@ from rs3gw.common import identity
 
 logger = logging.getLogger(__name__)
 SECTION = "disk"
-STORED_CHANGE_SHARE_MIN = 0.005
+STORED_CHANGE_FRACTION_MIN = 0.005
 BYTES_MAX = 2**62
 
 
@@ -24,17 +24,17 @@ def measure() -> tuple[int, int]:
     return usage.free, usage.used + usage.free
 
 
-def used_share(free_bytes: int, total_bytes: int) -> float:
+def used_fraction(free_bytes: int, total_bytes: int) -> float:
     return (total_bytes - free_bytes) / max(1, total_bytes)
 
 
-def produce() -> list[int] | None:
+def gossip_section() -> list[int] | None:
     section = None if settings.RS3GW_BODY_STORE == "s3" else list(measure())
-    consume(identity.load().node_id, section)
+    merge_gossip_section(identity.load().node_id, section)
     return section
 
 
-def consume(node_id: str, section: object) -> None:
+def merge_gossip_section(node_id: str, section: object) -> None:
     """Store the free and total bytes of a node; None means that it has no data disk."""
     row = selectors.snapshot().rows.get(node_id)
     if row is None:
@@ -45,7 +45,9 @@ def consume(node_id: str, section: object) -> None:
             has_changed = row.disk_total_bytes is not None
         case [free, total] if type(free) is type(total) is int and 0 <= free <= total <= BYTES_MAX:
             change = abs(free - (row.disk_free_bytes or 0))
-            has_changed = total != row.disk_total_bytes or change >= STORED_CHANGE_SHARE_MIN * total
+            has_changed = (
+                total != row.disk_total_bytes or change >= STORED_CHANGE_FRACTION_MIN * total
+            )
         case _:
             logger.warning("%s sent malformed disk space", node_id)
             return

@@ -10,7 +10,7 @@ class ClusterConflict(Rs3gwError):
     code = "ClusterConflict"
 
 
-class NodeTaken(ClusterConflict):
+class NodeIdTaken(ClusterConflict):
     """Another node that is up has the same name."""
 
     code = "NodeIdTaken"
@@ -22,7 +22,7 @@ class TokenRefused(ClusterConflict):
     code = "TokenRefused"
 
 
-class NotNow(ClusterConflict):
+class RetryLater(ClusterConflict):
     """The same request may succeed in a moment, here or at another member."""
 
     code = "NotNow"

@@ -17,12 +17,12 @@ logger = logging.getLogger(__name__)
 CODE = "WrongCluster"
 
 
-def remember_refusals(failures: Mapping[str, PeerError]) -> None:
+def record_refusals(failures: Mapping[str, PeerError]) -> None:
     """Remember which seeds refused this node as a member of another cluster."""
     seeds = conf.cluster_config().other_seeds()
     for address, error in failures.items():
         if address in seeds and isinstance(error, PeerRefused) and _is_other_cluster(error):
-            _remember(address)
+            _record_foreign_seed(address)
 
 
 def _is_other_cluster(error: PeerRefused) -> bool:
@@ -32,7 +32,7 @@ def _is_other_cluster(error: PeerRefused) -> bool:
         return False
 
 
-def _remember(address: str) -> None:
+def _record_foreign_seed(address: str) -> None:
     if SeedContact.objects.filter(address=address).exclude(problem="").exists():
         return
     text = (

@@ -41,7 +41,7 @@ def seal(plaintext: bytes, *, public_key: str, token_key: str) -> Sealed:
         SealError: `public_key` is invalid.
     """
     own = new_private_key()
-    master = _master(own, public_key, token_key)
+    master = _derive_shared_key(own, public_key, token_key)
     return Sealed(public_key_of(own), secretbox.seal_with(master, plaintext, purpose=PURPOSE))
 
 
@@ -51,11 +51,11 @@ def unseal(sealed: Sealed, *, private_key: str, token_key: str) -> bytes:
     Raises:
         SealError: It was not sealed for this node by somebody who knows the token's key.
     """
-    master = _master(private_key, sealed.public_key, token_key)
+    master = _derive_shared_key(private_key, sealed.public_key, token_key)
     return secretbox.unseal_with(master, sealed.text, purpose=PURPOSE)
 
 
-def _master(private_key: str, public_key: str, token_key: str) -> str:
+def _derive_shared_key(private_key: str, public_key: str, token_key: str) -> str:
     private = X25519PrivateKey.from_private_bytes(bytes.fromhex(private_key))
     try:
         shared = private.exchange(X25519PublicKey.from_public_bytes(bytes.fromhex(public_key)))

@@ -13,8 +13,8 @@ from django.conf import settings
 from django.db import transaction
 
 from cluster import conf, selectors
-from cluster.core.electorate import Electorate, is_settled
-from cluster.core.gossip import GossipReply, choose_peers, closing, opening
+from cluster.core.electorate import Electorate, is_change_acknowledged
+from cluster.core.gossip import GossipReply, build_follow_up, build_request, choose_peers
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.models import Node
 from cluster.rpc import call_many, start_calls
@@ -31,7 +31,7 @@ from cluster.services import (
     readmission,
     secret_rotation,
 )
-from cluster.services.joining import advance, join, other_seeds, start
+from cluster.services.joining import advance_startup, join, other_seeds, start
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerClient
 from rs3gw.common import confirmation
@@ -49,7 +49,7 @@ def heartbeat_tick(now: float) -> None:
     memory.begin_tick(now, before.rows)
     peers = before.peers
     if not peers or before.own.lifecycle == Lifecycle.LEFT:
-        _settle(before, {}, [])
+        _finish_membership_change(before, {}, [])
         return
     interval = conf.cluster_config().heartbeat_interval.total_seconds()
     replies = call_many(
@@ -61,29 +61,31 @@ def heartbeat_tick(now: float) -> None:
     answers = replies.answers
     seen = [peer for peer in peers if peer.address in answers]
     behind = [
-        p.address for p in seen if not _handle_answer(memory, p, answers[p.address], before, now)
+        p.address
+        for p in seen
+        if not _handle_heartbeat_response(memory, p, answers[p.address], before, now)
     ]
     if seen:
         last_seen.touch([before.own.node_id, *(peer.node_id for peer in seen)])
     if behind:
         _gossip_with(memory, behind, now)
-    _settle(before, answers, seen)
-    _ask_about_silent(memory, peers, now)
-    memory.store_verdicts(selectors.read().rows, now)
-    reachability.store_own(selectors.peers(), replies.round_trip_seconds)
+    _finish_membership_change(before, answers, seen)
+    _probe_silent_peers(memory, peers, now)
+    memory.store_liveness(selectors.read().rows, now)
+    reachability.store_own_view(selectors.peers(), replies.round_trip_seconds)
 
 
-def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
+def _probe_silent_peers(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
     """Let other members try to reach silent peers before this node judges them."""
     silent = [peer for peer in peers if memory.is_silent(peer.node_id, now)]
     if silent:
         interval = conf.cluster_config().heartbeat_interval.total_seconds()
         wait_seconds = min(HEARTBEAT_WAIT_SECONDS_MAX, 0.5 * interval)
-        for node_id in probing.reached_by_others(silent, peers, wait_seconds):
-            memory.vouch(node_id, now)
+        for node_id in probing.probe_indirectly(silent, peers, wait_seconds):
+            memory.record_indirect_ack(node_id, now)
 
 
-def _handle_answer(
+def _handle_heartbeat_response(
     memory: WorkerMemory, peer: NodeInfo, answer: HeartbeatAnswer, before: Snapshot, now: float
 ) -> bool:
     """Handle the answer to a heartbeat; return whether both nodes know each other's state."""
@@ -96,7 +98,7 @@ def _handle_answer(
     return bool(answer.get("agrees")) and incarnation == peer.incarnation
 
 
-def _settle(
+def _finish_membership_change(
     before: Snapshot, answers: Mapping[str, HeartbeatAnswer], seen: Sequence[NodeInfo]
 ) -> None:
     """Stop counting former members, once a majority of them knows the present ones.
@@ -114,14 +116,14 @@ def _settle(
     for row in before.rows.values():
         if row.state == Lifecycle.LEFT and before.removals.find(row.node_id, row.actor) is None:
             agreeing.append(row.node_id)
-    if not is_settled(electorate, agreeing):
+    if not is_change_acknowledged(electorate, agreeing):
         return
     is_smaller = bool(electorate.settled - electorate.current)
     if not is_smaller or hooks.may_shrink(electorate):
-        _count_only(electorate)
+        _commit_electorate(electorate)
 
 
-def _count_only(electorate: Electorate) -> None:
+def _commit_electorate(electorate: Electorate) -> None:
     """Count majorities over the present members only, unless they have changed since."""
     with transaction.atomic():
         rows = list(Node.objects.select_for_update())
@@ -130,7 +132,7 @@ def _count_only(electorate: Electorate) -> None:
             return
         Node.objects.filter(node_id__in=members, was_counted=False).update(was_counted=True)
         Node.objects.exclude(node_id__in=members).filter(was_counted=True).update(was_counted=False)
-    selectors.forget()
+    selectors.invalidate_cache()
 
 
 def gossip_tick(now: float, rng: random.Random) -> None:
@@ -152,11 +154,11 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     leaving.resume(memory)
     secret_rotation.tick()
     if before.own.lifecycle in NOT_ACTIVE_YET:
-        advance()
+        advance_startup()
         before = selectors.read()
     if before.peers and before.own.lifecycle != Lifecycle.STARTING:
         _gossip_with(memory, choose_peers(before.peers, other_seeds(before), rng), now)
-    memory.store_verdicts(selectors.snapshot().rows, now)
+    memory.store_liveness(selectors.snapshot().rows, now)
 
 
 def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> None:
@@ -167,9 +169,11 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
     messages = []
     for address, names in due.items():
         news = {name: sections[name] for name in names}
-        messages.append((PeerClient(address), opening(snapshot.own.node_id, snapshot.table, news)))
+        messages.append(
+            (PeerClient(address), build_request(snapshot.own.node_id, snapshot.table, news))
+        )
     replies = start_calls(GOSSIP, messages, timeout_seconds=_gossip_wait_seconds()).wait()
-    foreign_seeds.remember_refusals(replies.errors)
+    foreign_seeds.record_refusals(replies.errors)
     for address, reply in replies.answers.items():
         for name in due[address]:
             memory.sections_sent[address, name] = (texts[name], now)
@@ -192,10 +196,10 @@ def _due_sections(
 def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: float) -> None:
     is_known = any(node.address == address for node in selectors.members())
     if not is_known and address in conf.cluster_config().other_seeds():
-        member_table.remember_seed(address, reply.node_id)
+        member_table.record_seed_contact(address, reply.node_id)
     if reply.records:
-        member_table.absorb(reply.records)
-        selectors.forget()
+        member_table.merge_peer_records(reply.records)
+        selectors.invalidate_cache()
     snapshot = selectors.snapshot()
     if reply.node_id != snapshot.own.node_id:
         last_seen.record_contact(reply.node_id, reply.incarnation, snapshot.rows.get(reply.node_id))
@@ -211,7 +215,7 @@ def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:
     lacking = [
         (PeerClient(address), message)
         for address, reply in replies.items()
-        if (message := closing(snapshot.own.node_id, snapshot.table, reply)) is not None
+        if (message := build_follow_up(snapshot.own.node_id, snapshot.table, reply)) is not None
     ]
     start_calls(GOSSIP, lacking, timeout_seconds=_gossip_wait_seconds()).wait()
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from django.conf import settings
 
 from cluster import selectors
-from cluster.core.copy_sources import Awaited, awaited
+from cluster.core.copy_sources import PendingSources, pending_sources
 from cluster.core.discovery import copy_sources
 from cluster.core.electorate import joining_from_header, sets_from_header
 from cluster.core.node import LABEL_AWAITS, LABEL_COUNTED, LABEL_SET, SAME_DISK, Lifecycle, NodeInfo
@@ -21,7 +21,7 @@ from cluster.services.worker_memory import WorkerMemory
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
-ASK_SECONDS_MAX = 3.0
+HEARTBEAT_TIMEOUT_SECONDS = 3.0
 
 
 def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> bool:
@@ -34,34 +34,34 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     # wait for the members that it counts. So a copy made after this announcement is complete.
     broadcast.announce()
     snapshot = selectors.read()
-    own, headers = snapshot.own, _counted_by_peers(snapshot)
+    own, headers = snapshot.own, _fetch_peer_electorates(snapshot)
     member_sets = _member_sets(snapshot, headers).union(before)
     if own.is_member:
         # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
     own_disk = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
-    missing = awaited(own.node_id, member_sets, own_disk.union(memory.copied))
+    missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
     for source in _sources(memory, snapshot, headers):
         if memory.copied and missing is None:
             break
         _copy(memory, source)
-        missing = awaited(own.node_id, member_sets, own_disk.union(memory.copied))
+        missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
     if missing is not None:
-        _publish_awaited(own, missing)
+        _publish_pending_sources(own, missing)
     if missing is not None or not memory.copied:
         return False
-    if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_be_confirming(memory, member_sets):
+    if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_count_old_acks(memory, member_sets):
         return False
     if not own.is_counted:
         # While it copied, writes were confirmed without it; from now on it is asked too.
-        _start_counting(memory, member_sets)
+        _join_electorate(memory, member_sets)
         return catch_up(memory, member_sets)
     assert memory.source is not None
     hooks.review_old_data(memory.source)
     return True
 
 
-def _may_be_confirming(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> bool:
+def _may_count_old_acks(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> bool:
     """Return whether a write may still count confirmations of this node's old disk.
 
     Members that confirm it now report this node as joining, so its old confirmation does not count;
@@ -73,19 +73,19 @@ def _may_be_confirming(memory: WorkerMemory, member_sets: Collection[frozenset[s
     return is_large and waited_seconds < settings.RS3GW_WRITE_TIMEOUT_SECONDS
 
 
-def _start_counting(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> None:
+def _join_electorate(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> None:
     """Count for majorities from now on, and copy once more what the members have."""
     memory.copied = set()
-    missing = awaited(member_table.own_record().node_id, member_sets, ())
+    missing = pending_sources(member_table.own_record().node_id, member_sets, ())
     labels = {LABEL_AWAITS: "" if missing is None else missing.to_label()}
     reason = "now counts towards a majority"
-    member_table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
+    member_table.update_own_state(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
 
 
-def _counted_by_peers(snapshot: Snapshot) -> dict[str, str]:
+def _fetch_peer_electorates(snapshot: Snapshot) -> dict[str, str]:
     """Return which members each peer counts, by node id, of peers that know this node's state."""
     question = Heartbeat(incarnation=snapshot.own.incarnation)
-    answers = broadcast.post(snapshot.peers, HEARTBEAT, question, ASK_SECONDS_MAX)
+    answers = broadcast.call_nodes(snapshot.peers, HEARTBEAT, question, HEARTBEAT_TIMEOUT_SECONDS)
     headers = {}
     for node_id, answer in answers.items():
         if answer.get("agrees") and answer["node_id"] == node_id:
@@ -129,14 +129,14 @@ def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
     memory.copied.add(source.node_id)
 
 
-def _publish_awaited(own: NodeInfo, missing: Awaited) -> None:
+def _publish_pending_sources(own: NodeInfo, missing: PendingSources) -> None:
     """Publish which nodes this one waits for."""
     row, label = member_table.own_row(), missing.to_label()
     if row is None or row.state != Lifecycle.JOINING or row.metadata.get(LABEL_AWAITS) == label:
         return
     logger.warning("this node is not a member yet. %s", missing.to_sentence())
-    labels = member_table.labels_kept(row, Lifecycle.JOINING, is_member=own.is_member)
-    member_table.change_own(
+    labels = member_table.retained_labels(row, Lifecycle.JOINING, is_member=own.is_member)
+    member_table.update_own_state(
         Lifecycle.JOINING,
         is_member=own.is_member,
         reason=f"waits for {', '.join(missing.nodes)}",

@@ -19,13 +19,13 @@ from cluster.core.token_states import (
     Candidate,
     JoinToken,
     TokenState,
+    format_token,
     merge,
     tokens_from_json,
-    write,
 )
 from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
-from cluster.services.broadcast import share
+from cluster.services.broadcast import send_section
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
@@ -44,7 +44,7 @@ PERSON_CHARS_MAX = 150
 SEEDS_SHOWN_MAX = 3
 
 
-def key_of(secret: str) -> str:
+def derive_token_key(secret: str) -> str:
     """Return the hash of a token's secret, with which both sides sign and encrypt."""
     return secretbox.derive_key(secret, PURPOSE).hex()
 
@@ -56,7 +56,7 @@ def create(
     require_enabled()
     if not LIFETIME_SECONDS_MIN <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
         raise ClusterConflict("A join token can be valid for one minute to 30 days.")
-    forget_old()
+    delete_expired()
     gossiped = Row.objects.filter(expires_at__gt=clock.utcnow() - GOSSIPED_AFTER_EXPIRY)
     if gossiped.count() >= TOKENS_MAX:
         raise ClusterConflict(
@@ -67,7 +67,7 @@ def create(
     by, now_ms = _author_on_node(author), clock.now_ms()
     token = JoinToken(
         token_id=token_id,
-        sealed_key=secretbox.seal_for_cluster(key_of(secret).encode(), purpose=PURPOSE),
+        sealed_key=secretbox.seal_for_cluster(derive_token_key(secret).encode(), purpose=PURPOSE),
         created_by=by,
         created_at_ms=now_ms,
         expires_at_ms=now_ms + int(lifetime_seconds * 1000),
@@ -75,10 +75,10 @@ def create(
         changed_by=by,
         changed_at_ms=now_ms,
     )
-    absorb([token])
+    merge_tokens([token])
     broadcast(token)
     logger.info("join token %s was created by %s", token_id, by)
-    return Row.objects.get(token_id=token_id), write(token_id, secret)
+    return Row.objects.get(token_id=token_id), format_token(token_id, secret)
 
 
 def revoke(token_id: str, *, author: str) -> Row:
@@ -89,20 +89,20 @@ def revoke(token_id: str, *, author: str) -> Row:
         raise ClusterConflict(
             f"{node_id} has already joined with this token. Remove that node instead."
         )
-    return _decide(token, TokenState.REVOKED, author)
+    return _record_decision(token, TokenState.REVOKED, author)
 
 
 def approve(token_id: str, *, author: str) -> Row:
     """Let in the node that waits with a token."""
-    return _decide(_waiting(token_id), TokenState.APPROVED, author)
+    return _record_decision(_find_waiting(token_id), TokenState.APPROVED, author)
 
 
 def refuse(token_id: str, *, author: str) -> Row:
     """Refuse the node that waits with a token; the token is useless then."""
-    return _decide(_waiting(token_id), TokenState.REFUSED, author)
+    return _record_decision(_find_waiting(token_id), TokenState.REFUSED, author)
 
 
-def _waiting(token_id: str) -> JoinToken:
+def _find_waiting(token_id: str) -> JoinToken:
     token = find(token_id)
     state = "expired" if token.is_expired(clock.now_ms()) else token.state
     if state != TokenState.WAITING:
@@ -110,7 +110,7 @@ def _waiting(token_id: str) -> JoinToken:
     return token
 
 
-def _decide(token: JoinToken, state: TokenState, author: str) -> Row:
+def _record_decision(token: JoinToken, state: TokenState, author: str) -> Row:
     require_enabled()
     set_state(token, state, by=_author_on_node(author))
     logger.info("join token %s is %s by %s", token.token_id, state, _author_on_node(author))
@@ -120,7 +120,7 @@ def _decide(token: JoinToken, state: TokenState, author: str) -> Row:
 def set_state(token: JoinToken, state: TokenState, *, by: str) -> JoinToken:
     """Store a new state and send it to all members; return the token as it is then."""
     changed = token.step(state, by=by, now_ms=clock.now_ms())
-    absorb([changed])
+    merge_tokens([changed])
     broadcast(changed)
     return find(token.token_id)
 
@@ -138,12 +138,12 @@ def find(token_id: str) -> JoinToken:
     return token_of(row)
 
 
-def waiting() -> list[Row]:
+def waiting_tokens() -> list[Row]:
     return list(Row.objects.filter(state=TokenState.WAITING, expires_at__gt=clock.utcnow()))
 
 
 def waiting_count() -> int:
-    return len(waiting())
+    return len(waiting_tokens())
 
 
 def token_of(row: Row) -> JoinToken:
@@ -182,7 +182,7 @@ def _fields(token: JoinToken) -> dict[str, object]:
     }
 
 
-def absorb(tokens: Iterable[JoinToken]) -> None:
+def merge_tokens(tokens: Iterable[JoinToken]) -> None:
     """Merge tokens that this or another node has changed."""
     for token in tokens:
         if clock.from_ms(token.expires_at_ms) > clock.utcnow() - KEPT_AFTER_EXPIRY:
@@ -206,25 +206,25 @@ def _merge(received: JoinToken) -> None:
 _newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
 
 
-def produce() -> list[dict[str, object]]:
+def gossip_section() -> list[dict[str, object]]:
     """Return tokens for gossip; those that expired more than a day ago are left out."""
     since = clock.utcnow() - GOSSIPED_AFTER_EXPIRY
     return [token_of(row).to_json() for row in _newest() if row.expires_at > since]
 
 
-def consume(sender: str, section: object) -> None:
+def merge_gossip_section(sender: str, section: object) -> None:
     try:
-        absorb(tokens_from_json(section))
+        merge_tokens(tokens_from_json(section))
     except MalformedMessage as error:
         logger.warning("%s sent malformed join tokens: %s", sender, error)
 
 
 def broadcast(token: JoinToken) -> None:
     """Send a token to all other members now."""
-    share(SECTION, [token.to_json()])
+    send_section(SECTION, [token.to_json()])
 
 
-def forget_old() -> None:
+def delete_expired() -> None:
     """Delete tokens that expired long ago, and the votes about them."""
     oldest = clock.utcnow() - KEPT_AFTER_EXPIRY
     Row.objects.filter(expires_at__lte=oldest).delete()

@@ -6,7 +6,7 @@ import threading
 from django.db import connection
 
 from cluster import conf, selectors
-from cluster.core.discovery import Situation, Step, next_step
+from cluster.core.discovery import StartupState, StartupStep, next_step
 from cluster.core.membership import Status
 from cluster.core.node import (
     LABEL_COUNTED,
@@ -46,35 +46,39 @@ def start() -> NodeInfo:
     active when this returns. A node that had left joins again.
     """
     identity.ensure()
-    reachability.forget_gone()
+    reachability.delete_departed_views()
     row = member_table.own_row()
     if not conf.is_enabled():
         if row is None:
-            member_table.create_own(Lifecycle.ACTIVE, is_member=True)
+            member_table.create_own_row(Lifecycle.ACTIVE, is_member=True)
         else:
-            member_table.change_own(Lifecycle.STARTING, is_member=True, reason="started")
-            member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="clustering is off")
+            member_table.update_own_state(Lifecycle.STARTING, is_member=True, reason="started")
+            member_table.update_own_state(
+                Lifecycle.ACTIVE, is_member=True, reason="clustering is off"
+            )
         return selectors.read().own
     if leave := leave_progress.open_run():
         leave_progress.finish(
             leave, LeaveState.FAILED, error="The node was restarted in the meantime."
         )
-    if removal.fence():
+    if removal.fence_if_removed():
         return selectors.read().own
     if row is None:
-        member_table.create_own(Lifecycle.STARTING, is_member=False)
+        member_table.create_own_row(Lifecycle.STARTING, is_member=False)
     else:
         has_same_disk = row.actor == identity.load().actor
         stays = (
             selectors.info_of(row).has_all_writes and has_same_disk and row.state != Lifecycle.LEFT
         )
         labels = _own_labels(row, is_member=stays)
-        member_table.change_own(
+        member_table.update_own_state(
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
         )
     snapshot = selectors.read()
     if not other_seeds(snapshot) and len(snapshot.members) == 1 and not snapshot.is_apart:
-        member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes")
+        member_table.update_own_state(
+            Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes"
+        )
     return selectors.read().own
 
 
@@ -83,7 +87,7 @@ def announce_stop() -> None:
     row = member_table.own_row()
     if not conf.is_enabled() or row is None or row.state == Lifecycle.LEFT:
         return
-    member_table.change_own(
+    member_table.update_own_state(
         Lifecycle(row.state),
         is_member=row.is_member,
         reason="is stopping",
@@ -110,17 +114,17 @@ def join() -> NodeInfo:
         return start()
     reason = "asked to join"
     if selectors.read().own_removal is not None:
-        removal.fence()
-        reason = member_table.REMOVED_WHILE_AWAY
+        removal.fence_if_removed()
+        reason = member_table.REMOVED_WHILE_DOWN
         hooks.renew_writer_id()
         if identity.load().actor == row.actor:
             raise ClusterConflict("This node was removed, and could not get a new writer id.")
     labels = _own_labels(row, is_member=False)
-    member_table.change_own(Lifecycle.STARTING, is_member=False, reason=reason, labels=labels)
+    member_table.update_own_state(Lifecycle.STARTING, is_member=False, reason=reason, labels=labels)
     return selectors.read().own
 
 
-def advance() -> None:
+def advance_startup() -> None:
     """Take as many steps towards an active member as are possible now."""
     memory = worker_memory()
     if not memory.advancing.acquire(blocking=False):
@@ -136,9 +140,9 @@ def advance() -> None:
 def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     """Take one step; return whether another one may follow at once."""
     own = snapshot.own
-    memory.notice_start(own.lifecycle)
+    memory.reset_if_restarted(own.lifecycle)
     step = next_step(
-        Situation(
+        StartupState(
             lifecycle=own.lifecycle,
             is_member=own.has_all_writes,
             has_seeds=bool(other_seeds(snapshot)),
@@ -149,22 +153,22 @@ def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
             peers=snapshot.peers,
         )
     )
-    if step == Step.CONTACT_SEEDS:
+    if step == StartupStep.CONTACT_SEEDS:
         return _contact_seeds(memory, snapshot)
-    if step == Step.COMPARE:
+    if step == StartupStep.COMPARE:
         if hooks.is_old_copy(snapshot.peers):
             rejoin_as_new()
         memory.has_compared = True
         return True
-    if step == Step.JOIN:
-        member_table.change_own(
+    if step == StartupStep.JOIN:
+        member_table.update_own_state(
             Lifecycle.JOINING, is_member=own.is_member, reason="found the region"
         )
         return True
-    if step == Step.ACTIVATE:
-        member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="has joined")
+    if step == StartupStep.ACTIVATE:
+        member_table.update_own_state(Lifecycle.ACTIVE, is_member=True, reason="has joined")
         announce()
-    if step == Step.COPY:
+    if step == StartupStep.COPY:
         _start_copying(memory)
     return False
 
@@ -176,7 +180,7 @@ def _contact_seeds(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     replies = call_many(map(PeerClient, [*seeds, *peers]), JOIN, member_table.own_record())
     for failure in replies.errors.values():
         logger.info("cannot join yet: %s", failure)
-    foreign_seeds.remember_refusals(replies.errors)
+    foreign_seeds.record_refusals(replies.errors)
     for address, table in replies.answers.items():
         if _merge_seed_response(address, table, is_seed=address in seeds):
             memory.has_met_seed = True
@@ -188,8 +192,8 @@ def _merge_seed_response(address: str, table: MemberTable, *, is_seed: bool) -> 
     """Handle the answer of a seed; return whether it is another node that is in the cluster."""
     node_id, records = table
     if is_seed:
-        member_table.remember_seed(address, node_id)
-    member_table.absorb(records)
+        member_table.record_seed_contact(address, node_id)
+    member_table.merge_peer_records(records)
     theirs = next((r for r in records if r.node_id == node_id), None)
     is_self = node_id == identity.load().node_id
     return not is_self and theirs is not None and theirs.status != Status.LEFT
@@ -208,7 +212,7 @@ def rejoin_as_new() -> None:
         "this node's data was restored from an old copy: it rejoins as if it had a new disk"
     )
     hooks.renew_writer_id()
-    member_table.change_own(
+    member_table.update_own_state(
         Lifecycle.STARTING,
         is_member=False,
         reason="was restored from an old copy of its data",
@@ -230,7 +234,7 @@ def _copy(memory: WorkerMemory) -> None:
         if catch_up(memory):
             memory.has_copied = True
             with memory.advancing:
-                advance()
+                advance_startup()
     except PeerError as error:
         logger.warning("copying from a member was interrupted and will resume shortly: %s", error)
     except Exception:

@@ -34,14 +34,14 @@ def _mark_as_up(node_id: str) -> None:
     for _ in range(member_table.ATTEMPTS_MAX):
         row = Node.objects.get(node_id=node_id)
         liveness, reason = Liveness.ALIVE, "is reachable again"
-        if member_table.is_held(row):
+        if member_table.has_flap_penalty(row):
             liveness = Liveness.SUSPECT
             reason = f"answers again, but is unstable: not used until {row.held_until:%H:%M:%S}"
         if row.liveness == liveness:
             touch([node_id])
             return
         fields = {"liveness": liveness.value, "last_seen": clock.utcnow()}
-        if member_table.change(row, fields, reason=reason):
+        if member_table.update_row(row, fields, reason=reason):
             return
 
 

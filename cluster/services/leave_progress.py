@@ -69,7 +69,7 @@ def open_run() -> LeaveRun | None:
     return next(iter(_open_runs()), None)
 
 
-def begin(requested_by: str) -> LeaveRun:
+def get_or_create_run(requested_by: str) -> LeaveRun:
     """Return the open leave, or a new one."""
     now = clock.utcnow()
     return open_run() or LeaveRun.objects.create(
@@ -77,7 +77,7 @@ def begin(requested_by: str) -> LeaveRun:
     )
 
 
-def take(run: LeaveRun) -> LeaveProgress | None:
+def claim_run(run: LeaveRun) -> LeaveProgress | None:
     """Take a leave over for this process; return None if another process is working on it."""
     token, now = secrets.token_hex(8), clock.utcnow()
     is_free = Q(owner="") | Q(updated_at__lt=now - timedelta(seconds=ABANDONED_SECONDS))

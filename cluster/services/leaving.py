@@ -25,7 +25,7 @@ def request_leave(requested_by: str = "") -> LeaveRun:
     """Let the worker take this node out of the cluster."""
     if not _may_leave():
         raise ClusterConflict("This node has left already.")
-    return leave_progress.begin(requested_by)
+    return leave_progress.get_or_create_run(requested_by)
 
 
 def cancel_leave() -> bool:
@@ -46,7 +46,7 @@ def leave(requested_by: str = "") -> list[str]:
     """
     if not _may_leave():
         return []
-    progress = leave_progress.take(leave_progress.begin(requested_by))
+    progress = leave_progress.claim_run(leave_progress.get_or_create_run(requested_by))
     if progress is None:
         raise ClusterConflict(
             "The worker is already removing this node from the cluster. `rs3gw leave` shows the "
@@ -84,16 +84,16 @@ def _leave(progress: LeaveProgress) -> list[str]:
         return []
     is_member = row.is_member
     progress.report("announcing the leave", 0, 1)
-    member_table.change_own(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
+    member_table.update_own_state(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
     _send_own_record(selectors.read().peers)
     for hand_over in hooks.on_leaving:
         hand_over(progress)
     peers = selectors.read().peers
     progress.report(LAST_STEP, 0, len(peers), is_urgent=True)
-    member_table.change_own(Lifecycle.LEFT, is_member=False, reason="asked to leave")
+    member_table.update_own_state(Lifecycle.LEFT, is_member=False, reason="asked to leave")
     notified = _send_own_record(peers)
     if not notified and any(peer.liveness == Liveness.ALIVE for peer in peers):
-        member_table.change_own(
+        member_table.update_own_state(
             Lifecycle.STARTING, is_member=is_member, reason="no node could be notified"
         )
         raise ClusterConflict("No other node could be informed. Try again when one can be reached.")
@@ -106,13 +106,13 @@ def _stop_leaving() -> bool:
     if row is None or row.state != Lifecycle.LEAVING:
         return False
     reason = "the leave was cancelled"
-    member_table.change_own(Lifecycle.STARTING, is_member=row.is_member, reason=reason)
+    member_table.update_own_state(Lifecycle.STARTING, is_member=row.is_member, reason=reason)
     return True
 
 
 def _send_own_record(peers: list[NodeInfo]) -> list[str]:
     """Return the peers that accepted this node's record."""
-    return list(broadcast.post(peers, LEAVE, member_table.own_record()))
+    return list(broadcast.call_nodes(peers, LEAVE, member_table.own_record()))
 
 
 def resume(memory: WorkerMemory) -> None:
@@ -120,7 +120,7 @@ def resume(memory: WorkerMemory) -> None:
     if not conf.is_enabled() or (memory.leaving is not None and memory.leaving.is_alive()):
         return
     run = leave_progress.open_run()
-    progress = leave_progress.take(run) if run is not None else None
+    progress = leave_progress.claim_run(run) if run is not None else None
     if progress is not None:
         memory.leaving = threading.Thread(
             target=_leave_in_thread, args=(progress,), name="leave", daemon=True

@@ -29,9 +29,9 @@ from cluster.core.node import (
     LABEL_STOPPING,
     Lifecycle,
     Liveness,
-    can_become,
+    is_valid_transition,
 )
-from cluster.core.probe_helpers import held_until, recent_failures
+from cluster.core.probe_helpers import flap_penalty_end, recent_failures
 from cluster.core.removed_nodes import Removal
 from cluster.core.token_states import TokenState
 from cluster.models import JoinToken, Node, NodeTransition, SeedContact
@@ -43,13 +43,13 @@ logger = logging.getLogger(__name__)
 ATTEMPTS_MAX = 5
 TRANSITIONS_MAX = 10_000
 REASON_CHARS_MAX = 255
-REMOVED_WHILE_AWAY = "was removed, and joins again under a new writer id"
+REMOVED_WHILE_DOWN = "was removed, and joins again under a new writer id"
 FAILURES_KEPT = 32
 # Label of a node that an operator removed although no majority could be reached.
 FORCED = "forced"
 
 
-def absorb(records: Iterable[MemberRecord]) -> None:
+def merge_peer_records(records: Iterable[MemberRecord]) -> None:
     """Merge the records that a peer has sent."""
     own_id = identity.load().node_id
     for record in records:
@@ -67,20 +67,22 @@ def _merge(received: MemberRecord) -> None:
     for _ in range(ATTEMPTS_MAX):
         row = Node.objects.filter(node_id=received.node_id).first()
         if row is None:
-            if _create(received, reason=_entry_reason(received.node_id)):
+            if _create(received, reason=_join_reason(received.node_id)):
                 return
             continue
         ours = selectors.record_of(row)
-        merged = merge_records(ours, ignore_rumours(received, is_heard_directly=is_fresh(row)))
+        merged = merge_records(
+            ours, ignore_rumours(received, is_heard_directly=was_seen_recently(row))
+        )
         fields = _fields(merged)
         is_up = fields["liveness"] == Liveness.ALIVE and fields["state"] != Lifecycle.LEFT
-        if is_up and is_held(row):
+        if is_up and has_flap_penalty(row):
             fields["liveness"] = Liveness.SUSPECT.value
-        if merged == ours or change(row, fields, reason="reported by a peer"):
+        if merged == ours or update_row(row, fields, reason="reported by a peer"):
             return
 
 
-def _entry_reason(node_id: str) -> str:
+def _join_reason(node_id: str) -> str:
     """Return why a node is new here, with the person who approved its token."""
     used = JoinToken.objects.filter(node_id=node_id, state=TokenState.USED)
     token = used.order_by("-changed_at").first()
@@ -117,12 +119,12 @@ def _fields(record: MemberRecord) -> dict[str, Any]:
         "incarnation": record.incarnation,
         "liveness": liveness.value,
         "state": Lifecycle.LEFT.value if has_left else facts.lifecycle.value,
-        **{name: getattr(facts, name) for name in selectors.REPORTED},
+        **{name: getattr(facts, name) for name in selectors.REPORTED_FIELDS},
         **uncounted,
     }
 
 
-def change(
+def update_row(
     row: Node,
     fields: Mapping[str, Any],
     *,
@@ -156,7 +158,7 @@ def change(
     is_new_disk = actor_before not in {0, row.actor}
     if visible_state(row) != visible_before or is_new_disk:
         _report_state_change(row.node_id, visible_state(row))
-    selectors.forget()
+    selectors.invalidate_cache()
     return True
 
 
@@ -175,7 +177,7 @@ def _write_history(row: Node, old: str, new: str, reason: str, now: datetime) ->
 
 def _report_state_change(node_id: str, state: str) -> None:
     def report() -> None:
-        selectors.forget()
+        selectors.invalidate_cache()
         try:
             hooks.node_state_changed(node_id, state)
         except Exception:
@@ -196,7 +198,7 @@ def visible_state(row: Node) -> str:
     return "left" if row.state == Lifecycle.LEFT else selectors.info_of(row).state.value
 
 
-def is_fresh(row: Node) -> bool:
+def was_seen_recently(row: Node) -> bool:
     """Return whether this node itself heard another one within the last two heartbeats."""
     silence = (clock.utcnow() - row.last_seen).total_seconds()
     interval = conf.cluster_config().heartbeat_interval.total_seconds()
@@ -221,17 +223,17 @@ def _new_own_record(
         node_id=identity.load().node_id,
         incarnation=incarnation,
         status=Status.LEFT if lifecycle == Lifecycle.LEFT else Status.ALIVE,
-        facts=selectors.own_facts(lifecycle, is_member=is_member, labels=labels),
+        facts=selectors.own_attributes(lifecycle, is_member=is_member, labels=labels),
     )
 
 
-def create_own(lifecycle: Lifecycle, *, is_member: bool) -> None:
+def create_own_row(lifecycle: Lifecycle, *, is_member: bool) -> None:
     """Create this node's row, unless another process just did."""
     record = _new_own_record(1, lifecycle, is_member=is_member, labels={})
     _create(record, is_self=True, reason="first start")
 
 
-def change_own(
+def update_own_state(
     lifecycle: Lifecycle,
     *,
     is_member: bool,
@@ -249,18 +251,18 @@ def change_own(
         row = own_row()
         assert row is not None, "joining.start() makes the row"
         was = Lifecycle(row.state)
-        if was != lifecycle and not can_become(was, lifecycle):
+        if was != lifecycle and not is_valid_transition(was, lifecycle):
             raise ClusterConflict(f"A node that is {was} cannot become {lifecycle}.")
         incarnation = max(row.incarnation + 1, incarnation_min)
-        added = labels_kept(row, lifecycle, is_member=is_member) if labels is None else labels
+        added = retained_labels(row, lifecycle, is_member=is_member) if labels is None else labels
         record = _new_own_record(incarnation, lifecycle, is_member=is_member, labels=added)
         fields = {**_fields(record), "is_self": True, "last_seen": clock.utcnow()}
-        if change(row, fields, reason=reason, always_in_history=always_in_history):
+        if update_row(row, fields, reason=reason, always_in_history=always_in_history):
             return
     raise ClusterConflict("This node's record is being changed by someone else; try again.")
 
 
-def labels_kept(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict[str, str]:
+def retained_labels(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict[str, str]:
     """Return this node's labels that stay valid in the next state."""
     wanted = [LABEL_STOPPING] if is_member else [LABEL_STOPPING, LABEL_COUNTED]
     if lifecycle == Lifecycle.JOINING:
@@ -291,12 +293,12 @@ def _refute(reported: MemberRecord) -> None:
             return
         # This node had left, but its restored database does not know that.
         lifecycle, is_member, reason = Lifecycle.STARTING, False, "had left, and joins again"
-    change_own(
+    update_own_state(
         lifecycle,
         is_member=is_member,
         reason=reason,
         incarnation_min=refutation.incarnation,
-        labels=labels_kept(row, lifecycle, is_member=is_member)
+        labels=retained_labels(row, lifecycle, is_member=is_member)
         | _label_of_lost_disk(row, reported),
     )
 
@@ -316,7 +318,7 @@ def leave_as_removed(removal: Removal) -> bool:
             return False
         record = _new_own_record(row.incarnation + 1, Lifecycle.LEFT, is_member=False, labels={})
         reason = f"was removed by {removal.removed_by}, epoch {removal.epoch}"
-        if change(row, {**_fields(record), "is_self": True}, reason=reason):
+        if update_row(row, {**_fields(record), "is_self": True}, reason=reason):
             return True
     return False
 
@@ -330,20 +332,20 @@ def remove_row(row: Node, *, reason: str, is_forced: bool = False) -> bool:
     labels = {**record.facts.metadata, FORCED: "yes"} if is_forced else record.facts.metadata
     facts = replace(record.facts, lifecycle=Lifecycle.LEFT, is_member=False, metadata=labels)
     left = replace(record, status=Status.LEFT, facts=facts)
-    return change(row, _fields(left), reason=reason)
+    return update_row(row, _fields(left), reason=reason)
 
 
-def remember_seed(address: str, node_id: str) -> None:
+def record_seed_contact(address: str, node_id: str) -> None:
     """Remember which node answers at a seed address."""
     contact = SeedContact.objects.filter(address=address).first()
     if contact is None or contact.node_id != node_id or contact.problem:
         SeedContact.objects.update_or_create(
             address=address, defaults={"node_id": node_id, "met_at": clock.utcnow(), "problem": ""}
         )
-        selectors.forget()
+        selectors.invalidate_cache()
 
 
-def verdict_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
+def failure_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
     """Return the fields that a verdict changes besides the liveness: failures are counted."""
     if verdict != Liveness.FAILED:
         return {}
@@ -352,10 +354,10 @@ def verdict_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
     failures = [*known, now][-FAILURES_KEPT:]
     return {
         "failures": [at.isoformat() for at in failures],
-        "held_until": held_until(failures, now, limit=settings.RS3GW_FLAP_LIMIT),
+        "held_until": flap_penalty_end(failures, now, limit=settings.RS3GW_FLAP_LIMIT),
     }
 
 
-def is_held(row: Node) -> bool:
+def has_flap_penalty(row: Node) -> bool:
     """Return whether a node is not used although it answers."""
     return row.held_until is not None and clock.utcnow() < row.held_until

@@ -32,7 +32,7 @@ class Node:
         on.
         """
         joining.start()
-        joining.advance()
+        joining.advance_startup()
         joining.wait_for_copy(COPY_SECONDS_MAX)
         return selectors.read().own
 

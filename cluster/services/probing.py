@@ -13,7 +13,7 @@ PING_TIMEOUT_SECONDS = 1.0
 _rng = random.Random()
 
 
-def reached_by_others(
+def probe_indirectly(
     silent: Sequence[NodeInfo], peers: Sequence[NodeInfo], timeout_seconds: float
 ) -> set[str]:
     """Return the silent peers that another member reaches now."""
@@ -31,7 +31,7 @@ def reached_by_others(
     }
 
 
-def reached_from_here(nodes: Sequence[NodeInfo]) -> list[str]:
+def probe_directly(nodes: Sequence[NodeInfo]) -> list[str]:
     """Return the ids of the nodes that answer a ping."""
     clients = [PeerClient(node.address) for node in nodes]
     answers = call_many(clients, PING, None, timeout_seconds=PING_TIMEOUT_SECONDS).answers

@@ -30,7 +30,7 @@ _own_view = prepared(
 )
 
 
-def store_own(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
+def store_own_view(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
     """Store how this node sees its peers after a round of heartbeats.
 
     `round_trips_seconds` has the peers that answered, by address.
@@ -55,7 +55,7 @@ def store_own(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float
         if old is None or _is_outdated(old, new):
             new.save()
     if stored:
-        forget_gone()
+        delete_departed_views()
 
 
 def _is_outdated(old: PeerView, new: PeerView) -> bool:
@@ -66,7 +66,7 @@ def _is_outdated(old: PeerView, new: PeerView) -> bool:
     return abs(new.told_at - old.told_at) >= refresh
 
 
-def produce() -> dict[str, list[object]]:
+def gossip_section() -> dict[str, list[object]]:
     rows = _own_view()
     if len(rows) > VIEWS_SENT_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
@@ -76,7 +76,7 @@ def produce() -> dict[str, list[object]]:
     }
 
 
-def consume(observer: str, section: object) -> None:
+def merge_gossip_section(observer: str, section: object) -> None:
     if selectors.member(observer) is None:
         return  # It has left: its last message would bring its view back.
     try:
@@ -116,7 +116,7 @@ def _parse_views(observer: str, section: object) -> list[PeerView]:
     return views
 
 
-def asymmetric(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
+def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
     """Return the pairs (a, b) in which a reaches b, but b does not reach a."""
     reached = {(row.observer, row.node_id): row.reaches for row in rows}
     return sorted(
@@ -132,7 +132,7 @@ def matrix() -> tuple[list[str], list[PeerView]]:
     return names, list(rows)
 
 
-def forget_gone() -> None:
+def delete_departed_views() -> None:
     """Delete the views of nodes that have left, and what others saw of them."""
     names = [node.node_id for node in selectors.members()]
     PeerView.objects.exclude(observer__in=names, node_id__in=names).delete()

@@ -8,7 +8,7 @@ from cluster import selectors
 from cluster.core.gossip import GossipMessage, GossipReply
 from cluster.core.membership import MemberRecord, Membership, Status
 from cluster.core.node import Lifecycle
-from cluster.core.readmission_votes import Occupant, Verdict, decide
+from cluster.core.readmission_votes import Occupant, Verdict, readmission_verdict
 from cluster.rpc import call, call_many
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import GOSSIP, PING, NodeIdentity
@@ -17,9 +17,9 @@ from cluster.services.probing import PING_TIMEOUT_SECONDS
 from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import confirmation, identity
 
-ASK_SECONDS = 2.0
+TIMEOUT_SECONDS = 2.0
 # No table has this digest, so the answer holds the whole table. Incarnation 0 is no sign of life.
-_QUESTION = GossipMessage(incarnation=0, digest="?")
+_TABLE_REQUEST = GossipMessage(incarnation=0, digest="?")
 OBSTACLES = {
     Verdict.ORIGINAL_RUNS: "The original was running when this node asked, so the other nodes do "
     "not confirm it.",
@@ -53,14 +53,18 @@ def request_confirmation() -> None:
 def _verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
     own_id = identity.load().node_id
     clients = [PeerClient(address, is_harmless=True) for address in addresses]
-    replies = call_many(clients, GOSSIP, _QUESTION, timeout_seconds=ASK_SECONDS).answers.values()
-    tables = [table for table in map(_table_in, replies) if table is not None]
+    replies = call_many(
+        clients, GOSSIP, _TABLE_REQUEST, timeout_seconds=TIMEOUT_SECONDS
+    ).answers.values()
+    tables = [table for table in map(_member_table, replies) if table is not None]
     records: list[MemberRecord | None] = [table.get(own_id) for table in tables]
     former = {record.facts.address for record in records if record} | {mark.original_address}
-    return decide(records, {address: occupant_of(address) for address in former if address})
+    return readmission_verdict(
+        records, {address: occupant_of(address) for address in former if address}
+    )
 
 
-def _table_in(reply: GossipReply) -> Membership | None:
+def _member_table(reply: GossipReply) -> Membership | None:
     """Return the membership table in a reply; None if its sender is no member."""
     table = Membership(reply.records)
     theirs = table.get(reply.node_id)

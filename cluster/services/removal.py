@@ -37,31 +37,31 @@ def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
         reason = f"removed by {removal.removed_by}, epoch {removal.epoch}"
         is_done = member_table.remove_row(row, reason=reason, is_forced=is_forced)
         transaction.set_rollback(not is_done)
-    selectors.forget()
+    selectors.invalidate_cache()
     return is_done
 
 
-def produce() -> list[dict[str, object]]:
+def gossip_section() -> list[dict[str, object]]:
     return selectors.snapshot().removals.to_json()
 
 
-def consume(sender: str, section: object) -> None:
+def merge_gossip_section(sender: str, section: object) -> None:
     try:
-        absorb(removals_from_json(section))
+        merge_removals(removals_from_json(section))
     except MalformedMessage as error:
         logger.warning("%s sent malformed removals: %s", sender, error)
 
 
-def absorb(received: Removals) -> None:
+def merge_removals(received: Removals) -> None:
     """Store removals that a peer knows; if this node is among them, it takes itself out."""
     known = selectors.snapshot().removals
     news = [r for r in received if known.merge(Removals([r])) != known]
     for removal in news:
         _store(removal)
     if news:
-        selectors.forget()
+        selectors.invalidate_cache()
     if selectors.own_removal() is not None:
-        fence()
+        fence_if_removed()
 
 
 def _store(removal: Removal) -> None:
@@ -79,7 +79,7 @@ def _store(removal: Removal) -> None:
     )
 
 
-def fence() -> bool:
+def fence_if_removed() -> bool:
     """Take this node out of the cluster if it was removed; return whether it is out."""
     snapshot = selectors.read()
     if snapshot.own_removal is None:
@@ -89,7 +89,7 @@ def fence() -> bool:
     return True
 
 
-def notice_refusal(body: bytes) -> None:
+def handle_removed_response(body: bytes) -> None:
     """Handle the answer of a peer that refuses this node as removed."""
     try:
         notice: object = json.loads(body)
@@ -100,4 +100,4 @@ def notice_refusal(body: bytes) -> None:
         return
     # A delayed answer may name the writer id from before this node joined again.
     if removal.node_id == identity.load().node_id:
-        absorb(Removals([removal]))
+        merge_removals(Removals([removal]))

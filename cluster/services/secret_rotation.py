@@ -15,10 +15,10 @@ from cluster import conf, selectors, signing_keys
 from cluster.core import signing_secrets
 from cluster.core.membership import MalformedMessage
 from cluster.core.node import LABEL_SECRETS, Lifecycle, NodeInfo
-from cluster.core.signing_secrets import ClusterSecret, Use
+from cluster.core.signing_secrets import ClusterSecret, SecretUsage
 from cluster.models import ClusterSecret as Row
 from cluster.services import member_table
-from cluster.services.broadcast import announce, share
+from cluster.services.broadcast import announce, send_section
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
@@ -67,24 +67,24 @@ def rotate(*, author: str) -> ClusterSecret:
             "The last rotation is not finished. `rs3gw cluster_secret status` shows which nodes "
             "it waits for. Remove a member that does not come back."
         )
-    _keep_first()
-    secret = _sealed(
+    _store_initial_secret()
+    secret = _encrypt_secret(
         secrets.token_hex(SECRET_BYTES),
         made_by=f"{author or 'an operator'} on {identity.load().node_id}",
         made_at_ms=clock.now_ms(),
     )
-    absorb([secret])
+    merge_secrets([secret])
     audit_trail.record_change("cluster secret", secret.name, None, {"made_by": secret.made_by})
-    share(SECTION, export())
+    send_section(SECTION, export())
     logger.info("the cluster secret %s was created by %s", secret.name, secret.made_by)
     return secret
 
 
 def progress() -> Progress:
-    nodes, known = selectors.read().members, list(signing_keys.known())
+    nodes, known = selectors.read().members, list(signing_keys.stored_secrets())
     accepted = tuple(each.name for each in known if each.is_accepted(clock.now_ms()))
     newest = known[-1] if known else ClusterSecret(name="", sealed="")
-    uses = {node.node_id: _use_of(node) for node in nodes}
+    uses = {node.node_id: _reported_usage(node) for node in nodes}
     return Progress(
         newest=newest.name,
         made_by=newest.made_by,
@@ -115,9 +115,9 @@ def tick() -> None:
     """Take this node's next step of a rotation, and publish which secrets it uses."""
     if not conf.keys.label:
         return
-    known, snapshot = tuple(signing_keys.known()), selectors.snapshot()
-    others = [_use_of(node) for node in snapshot.peers]
-    steps = zip(known, signing_secrets.settled(known, others, clock.now_ms()), strict=True)
+    known, snapshot = tuple(signing_keys.stored_secrets()), selectors.snapshot()
+    others = [_reported_usage(node) for node in snapshot.peers]
+    steps = zip(known, signing_secrets.advance_rotation(known, others, clock.now_ms()), strict=True)
     changed = [after for before, after in steps if before != after]
     for each in changed:
         Row.objects.filter(name=each.name).update(
@@ -129,37 +129,37 @@ def tick() -> None:
     if row is None or row.state == Lifecycle.LEFT:
         return
     if row.metadata.get(LABEL_SECRETS, "") != conf.keys.label:
-        member_table.change_own(
+        member_table.update_own_state(
             Lifecycle(row.state), is_member=row.is_member, reason="uses a different cluster secret"
         )
         announce()
 
 
-def _use_of(node: NodeInfo) -> Use:
-    return Use.from_label(str(node.metadata.get(LABEL_SECRETS, "")))
+def _reported_usage(node: NodeInfo) -> SecretUsage:
+    return SecretUsage.from_label(str(node.metadata.get(LABEL_SECRETS, "")))
 
 
-def absorb(received: Iterable[ClusterSecret]) -> None:
+def merge_secrets(received: Iterable[ClusterSecret]) -> None:
     for each in received:
-        if signing_keys.unsealed(each):
+        if signing_keys.decrypt_secret(each):
             _store(each)
-    _keep_first()
-    selectors.forget()
+    _store_initial_secret()
+    selectors.invalidate_cache()
 
 
 def _store(secret: ClusterSecret) -> None:
     Row.objects.get_or_create(name=secret.name, defaults=asdict(secret))
 
 
-def _keep_first() -> None:
+def _store_initial_secret() -> None:
     """Store the secret that this node has signed with so far: it still signs with it."""
-    first = _sealed(conf.first_key())
+    first = _encrypt_secret(conf.initial_signing_key())
     _store(first)
     if not Row.objects.filter(signs_from_ms__gt=0).exists():
         Row.objects.filter(name=first.name).update(signs_from_ms=1)
 
 
-def _sealed(text: str, *, made_by: str = "", made_at_ms: int = 0) -> ClusterSecret:
+def _encrypt_secret(text: str, *, made_by: str = "", made_at_ms: int = 0) -> ClusterSecret:
     return ClusterSecret(
         name=secretbox.derive_key(text, "secret-name").hex()[: signing_secrets.NAME_CHARS],
         sealed=secretbox.seal_for_cluster(text.encode(), purpose=signing_keys.PURPOSE),
@@ -168,15 +168,15 @@ def _sealed(text: str, *, made_by: str = "", made_at_ms: int = 0) -> ClusterSecr
     )
 
 
-def produce() -> list[dict[str, object]]:
+def gossip_section() -> list[dict[str, object]]:
     """Return accepted secrets for gossip."""
     if not conf.keys.label:
         return []
     now_ms = clock.now_ms()
-    return [each.to_json() for each in signing_keys.known() if each.is_accepted(now_ms)]
+    return [each.to_json() for each in signing_keys.stored_secrets() if each.is_accepted(now_ms)]
 
 
-def consume(sender: str, section: object) -> None:
+def merge_gossip_section(sender: str, section: object) -> None:
     try:
         received = signing_secrets.secrets_from_json(section)
     except MalformedMessage as error:
@@ -184,13 +184,13 @@ def consume(sender: str, section: object) -> None:
         return
     names = {each.name for each in received}
     if names and Row.objects.filter(name__in=names).count() < len(names):
-        absorb(received)
+        merge_secrets(received)
 
 
 def export() -> list[dict[str, object]]:
     """Return the accepted secrets for a node that was down during a rotation."""
     selectors.read()
-    return produce()
+    return gossip_section()
 
 
 def import_secrets(text: str) -> Progress:
@@ -199,12 +199,12 @@ def import_secrets(text: str) -> Progress:
         received = signing_secrets.secrets_from_json(json.loads(text))
     except (ValueError, MalformedMessage):
         received = ()
-    if not any(map(signing_keys.unsealed, received)):
+    if not any(map(signing_keys.decrypt_secret, received)):
         raise ClusterConflict(
             "This is not what `rs3gw cluster_secret export` prints on a member of this cluster."
         )
-    absorb(received)
+    merge_secrets(received)
     newest = max(received, key=ClusterSecret.order)
     Row.objects.filter(name=newest.name, signs_from_ms=0).update(signs_from_ms=clock.now_ms())
-    selectors.forget()
+    selectors.invalidate_cache()
     return progress()

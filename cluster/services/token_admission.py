@@ -23,12 +23,12 @@ from cluster.core.token_states import (
 )
 from cluster.models import JoinToken as Row
 from cluster.services import handover, join_tokens, member_table, token_votes
-from cluster.services.errors import NodeTaken, NotNow, TokenRefused
+from cluster.services.errors import NodeIdTaken, RetryLater, TokenRefused
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SignatureError
 
-MAKE_ANOTHER = "Create a new token on any member: `rs3gw join_token create`."
+RECREATE_HINT = "Create a new token on any member: `rs3gw join_token create`."
 
 
 class UnknownToken(SignatureError):
@@ -47,35 +47,35 @@ def key_for(token_id: str) -> str:
     if row is None:
         raise UnknownToken(
             f"This cluster (region {settings.RS3GW_REGION}) has no such join token. Use a seed "
-            f"node of the cluster that created the token. {MAKE_ANOTHER}"
+            f"node of the cluster that created the token. {RECREATE_HINT}"
         )
     return secretbox.unseal_from_cluster(row.sealed_key, purpose=join_tokens.PURPOSE).decode()
 
 
-def introduce(token_id: str, sender: str, data: object) -> dict[str, object]:
+def handle_join_request(token_id: str, sender: str, data: object) -> dict[str, object]:
     """Answer a node with a token: it has to wait, or here is what it needs.
 
-    Raises `TokenRefused` if the token is useless for this node, `NodeTaken` if another node has its
-    name, and `NotNow` if this node or the majority cannot decide at the moment.
+    Raises `TokenRefused` if the token is useless for this node, `NodeIdTaken` if another node has
+    its name, and `RetryLater` if this node or the majority cannot decide at the moment.
     """
     own = selectors.read().own
     if not conf.is_enabled() or not own.is_member or own.lifecycle != Lifecycle.ACTIVE:
-        raise NotNow(
+        raise RetryLater(
             f"{own.node_id} is not an active member and cannot admit new nodes. Use another seed "
             "node."
         )
     token = join_tokens.find(token_id)
-    candidate, public_key = _candidate_in(sender, data)
-    _require_open_for(token, candidate)
+    candidate, public_key = _parse_candidate(sender, data)
+    _require_usable_token(token, candidate)
     _require_free_name(candidate)
     if token.state == TokenState.OPEN:
-        token = _bind(token, candidate)
+        token = _assign_token(token, candidate)
     if token.state == TokenState.WAITING:
         return {"state": token.state.value, "created_by": token.created_by}
-    return _hand_over(token, candidate, public_key)
+    return _grant_response(token, candidate, public_key)
 
 
-def _candidate_in(sender: str, data: object) -> tuple[Candidate, str]:
+def _parse_candidate(sender: str, data: object) -> tuple[Candidate, str]:
     if not isinstance(data, dict) or not isinstance(data.get("public_key"), str):
         raise MalformedMessage
     public_key = data["public_key"]
@@ -90,22 +90,22 @@ def _candidate_in(sender: str, data: object) -> tuple[Candidate, str]:
     return candidate_from_json({**data, "node_id": sender, "fingerprint": fingerprint}), public_key
 
 
-def _require_open_for(token: JoinToken, candidate: Candidate) -> None:
+def _require_usable_token(token: JoinToken, candidate: Candidate) -> None:
     """Raise `TokenRefused` with the reason if a token is useless for this node."""
     if token.candidate is not None and token.candidate.fingerprint != candidate.fingerprint:
-        raise _used_by(token.candidate.node_id)
+        raise _already_used_error(token.candidate.node_id)
     if token.state == TokenState.REVOKED:
-        raise TokenRefused(f"The token was revoked by {token.changed_by}. {MAKE_ANOTHER}")
+        raise TokenRefused(f"The token was revoked by {token.changed_by}. {RECREATE_HINT}")
     if token.state == TokenState.REFUSED:
-        raise TokenRefused(f"This node was refused by {token.changed_by}. {MAKE_ANOTHER}")
+        raise TokenRefused(f"This node was refused by {token.changed_by}. {RECREATE_HINT}")
     if clock.now_ms() >= token.expires_at_ms:
         expired_at = clock.from_ms(token.expires_at_ms)
-        raise TokenRefused(f"The token expired at {expired_at:%Y-%m-%d %H:%M} UTC. {MAKE_ANOTHER}")
+        raise TokenRefused(f"The token expired at {expired_at:%Y-%m-%d %H:%M} UTC. {RECREATE_HINT}")
 
 
-def _used_by(node_id: str) -> TokenRefused:
+def _already_used_error(node_id: str) -> TokenRefused:
     return TokenRefused(
-        f"The token has been used by {node_id}. Tokens are single use. {MAKE_ANOTHER} If you do "
+        f"The token has been used by {node_id}. Tokens are single use. {RECREATE_HINT} If you do "
         "not know that node, remove it and change the cluster secret."
     )
 
@@ -114,16 +114,16 @@ def _require_free_name(candidate: Candidate) -> None:
     row = selectors.snapshot().rows.get(candidate.node_id)
     if row is None or row.address == candidate.address or row.state == Lifecycle.LEFT:
         return
-    if row.is_self or member_table.is_fresh(row):
-        raise NodeTaken(
+    if row.is_self or member_table.was_seen_recently(row):
+        raise NodeIdTaken(
             f"{candidate.node_id} is the name of a node that is up at {row.address}. Give the new "
             "one another RS3GW_CLUSTER_NODE_ID. The token is still valid."
         )
 
 
-def _bind(token: JoinToken, candidate: Candidate) -> JoinToken:
+def _assign_token(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Let the members agree that this node owns a token; return the token as it is then."""
-    token = _confirm(token, candidate)
+    token = _confirm_token_owner(token, candidate)
     if token.state != TokenState.OPEN:
         return token
     state = TokenState.APPROVED if token.is_preapproved else TokenState.WAITING
@@ -131,19 +131,19 @@ def _bind(token: JoinToken, candidate: Candidate) -> JoinToken:
     return join_tokens.set_state(replace(token, candidate=candidate), state, by=by)
 
 
-def _confirm(token: JoinToken, candidate: Candidate) -> JoinToken:
+def _confirm_token_owner(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Return a token as a majority knows it; raises `TokenRefused` if another node owns it."""
-    if token_votes.decide(token, candidate.fingerprint) != candidate.fingerprint:
+    if token_votes.agree_on_owner(token, candidate.fingerprint) != candidate.fingerprint:
         known = join_tokens.find(token.token_id).candidate
-        raise _used_by(known.node_id if known else "another node")
+        raise _already_used_error(known.node_id if known else "another node")
     token = join_tokens.find(token.token_id)
-    _require_open_for(token, candidate)
+    _require_usable_token(token, candidate)
     return token
 
 
-def _hand_over(token: JoinToken, candidate: Candidate, public_key: str) -> dict[str, object]:
+def _grant_response(token: JoinToken, candidate: Candidate, public_key: str) -> dict[str, object]:
     """Encrypt what the node needs, if a majority still confirms that the token is valid."""
-    token = _confirm(token, candidate)
+    token = _confirm_token_owner(token, candidate)
     if token.state == TokenState.APPROVED:
         token = join_tokens.set_state(token, TokenState.USED, by=token.changed_by)
     secrets = {

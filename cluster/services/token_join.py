@@ -14,7 +14,7 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import conf
-from cluster.core.token_states import fingerprint_of, parse
+from cluster.core.token_states import fingerprint_of, parse_token
 from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
@@ -30,10 +30,10 @@ from rs3gw.common.private_file import write_durably
 
 KEY_FILE_NAME = "join-key.json"
 POLL_SECONDS = 1.0
-SILENCE_SECONDS_MAX = 60.0
+UNREACHABLE_SECONDS_MAX = 60.0
 # A token made a moment ago may not have reached the member that is asked.
 UNKNOWN_TOKEN_SECONDS_MAX = 10.0
-WAITS = (
+WAITING_MESSAGE = (
     "Waiting for approval. Compare the fingerprint, then approve this node on a member: on the "
     "admin page Join tokens, or with `rs3gw join_token approve`."
 )
@@ -42,7 +42,7 @@ Report = Callable[[str], object]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Ticket:
+class _JoinCredentials:
     """The token and the key pair with which this node asks to join."""
 
     token_id: str
@@ -55,26 +55,26 @@ class _Ticket:
         return fingerprint_of(sha256(public_key.encode()).hexdigest())
 
 
-def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
+def join_with_token(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     """Ask to join, wait for approval, and store the settings that the region sends.
 
     `report` is called with a line of text whenever there is news. Raises `ClusterConflict` if this
     node cannot join by a token, and `TokenRefused` if it was refused or no seed answers.
     """
-    token_id, secret = parse(token)
-    _require_new()
+    token_id, secret = parse_token(token)
+    _require_new_node()
     if not seeds:
         raise ClusterConflict(
             "Give the address of a member: --seed host:port, or RS3GW_CLUSTER_SEED_NODES."
         )
     advertised = settings.RS3GW_CLUSTER_ADVERTISE_ADDR
-    if conf.unreachable_from(advertised, seeds):
+    if conf.remote_seed_hosts(advertised, seeds):
         raise ClusterConflict(
             f"The other nodes cannot reach this node at {advertised}: set "
             "RS3GW_CLUSTER_ADVERTISE_ADDR to an address that they can connect to."
         )
     identity.ensure()
-    ticket = _ticket(token_id, join_tokens.key_of(secret))
+    ticket = _load_or_create_credentials(token_id, join_tokens.derive_token_key(secret))
     report(f"{identity.load().node_id} asks to join, fingerprint {ticket.fingerprint}.")
     answer = _wait_for_approval(ticket, seeds, report)
     granted = _decrypt_grant(answer, ticket, seeds)
@@ -84,7 +84,7 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     return granted
 
 
-def _require_new() -> None:
+def _require_new_node() -> None:
     if settings.RS3GW_CLUSTER_SECRET:
         raise ClusterConflict(
             "This node already has a cluster secret and needs no token. Run `rs3gw join` without "
@@ -101,7 +101,7 @@ def _require_new() -> None:
         )
 
 
-def _ticket(token_id: str, token_key: str) -> _Ticket:
+def _load_or_create_credentials(token_id: str, token_key: str) -> _JoinCredentials:
     """Return the token and key pair. They survive a restart, so members recognise this node."""
     path = settings.RS3GW_DATA_DIR / KEY_FILE_NAME
     try:
@@ -112,27 +112,29 @@ def _ticket(token_id: str, token_key: str) -> _Ticket:
     if not private_key:
         private_key = handover.new_private_key()
         write_durably(path, json.dumps({"token_id": token_id, "private_key": private_key}))
-    return _Ticket(token_id=token_id, token_key=token_key, private_key=private_key)
+    return _JoinCredentials(token_id=token_id, token_key=token_key, private_key=private_key)
 
 
 @dataclass(frozen=True, slots=True)
-class _Problem:
+class _SeedFailure:
     """Why a seed did not help, and for how long it makes sense to ask again."""
 
     patience_seconds: float
     text: str
 
 
-def _wait_for_approval(ticket: _Ticket, seeds: Sequence[str], report: Report) -> dict[str, object]:
+def _wait_for_approval(
+    ticket: _JoinCredentials, seeds: Sequence[str], report: Report
+) -> dict[str, object]:
     """Ask until the node is let in; return the answer that lets it in."""
     answered_at, reported = clock.monotonic(), ""
     while True:
-        answer, problem = _ask_seeds(ticket, seeds)
+        answer, problem = _try_seeds(ticket, seeds)
         if "sealed" in answer:
             return answer
         if answer:
             answered_at = clock.monotonic()
-        text = WAITS if answer else problem.text
+        text = WAITING_MESSAGE if answer else problem.text
         if text != reported:
             reported = text
             report(text)
@@ -141,12 +143,14 @@ def _wait_for_approval(ticket: _Ticket, seeds: Sequence[str], report: Report) ->
         clock.sleep(POLL_SECONDS)
 
 
-def _ask_seeds(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object], _Problem]:
+def _try_seeds(
+    ticket: _JoinCredentials, seeds: Sequence[str]
+) -> tuple[dict[str, object], _SeedFailure]:
     """Ask the seeds in turn; return the first answer, or else the most temporary problem."""
     problems = []
     for seed in seeds:
         try:
-            return _ask(ticket, seed), _Problem(SILENCE_SECONDS_MAX, "")
+            return _send_join_request(ticket, seed), _SeedFailure(UNREACHABLE_SECONDS_MAX, "")
         except PeerRefused as error:
             message = _message_of(error)
             if error.status == HTTPStatus.CONFLICT:
@@ -154,13 +158,13 @@ def _ask_seeds(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object]
             patience_seconds = (
                 join_tokens.LIFETIME_SECONDS_MAX if error.retryable else UNKNOWN_TOKEN_SECONDS_MAX
             )
-            problems.append(_Problem(patience_seconds, f"{seed} answers: {message}"))
+            problems.append(_SeedFailure(patience_seconds, f"{seed} answers: {message}"))
         except PeerError as error:
-            problems.append(_Problem(SILENCE_SECONDS_MAX, error.message))
+            problems.append(_SeedFailure(UNREACHABLE_SECONDS_MAX, error.message))
     return {}, max(problems, key=lambda problem: problem.patience_seconds)
 
 
-def _ask(ticket: _Ticket, seed: str) -> dict[str, object]:
+def _send_join_request(ticket: _JoinCredentials, seed: str) -> dict[str, object]:
     body = {
         "public_key": handover.public_key_of(ticket.private_key),
         "address": settings.RS3GW_CLUSTER_ADVERTISE_ADDR,
@@ -181,7 +185,9 @@ def _message_of(error: PeerRefused) -> str:
         return f"{error.message} Is this the cluster port of a member?"
 
 
-def _decrypt_grant(answer: dict[str, object], ticket: _Ticket, seeds: Sequence[str]) -> Grant:
+def _decrypt_grant(
+    answer: dict[str, object], ticket: _JoinCredentials, seeds: Sequence[str]
+) -> Grant:
     """Decrypt an answer; raises `TokenRefused` if its sender does not know the token."""
     sealed = handover.Sealed(str(answer.get("public_key")), str(answer["sealed"]))
     try:

@@ -12,13 +12,13 @@ from typing import Any, NotRequired, TypedDict
 from django.db import transaction
 
 from cluster import selectors
-from cluster.core.membership import INCARNATION_MAX, MalformedMessage, whole_number
+from cluster.core.membership import INCARNATION_MAX, MalformedMessage, parse_int_field
 from cluster.core.paxos import Ballot, Vote, value_to_propose
 from cluster.core.token_states import JoinToken, token_from_json
 from cluster.models import JoinVote
 from cluster.rpc import Endpoint, call_many, json_of
 from cluster.services import join_tokens
-from cluster.services.errors import ClusterConflict, NotNow
+from cluster.services.errors import ClusterConflict, RetryLater
 from cluster.transport import PeerClient
 from rs3gw.common import clock
 
@@ -52,10 +52,10 @@ VOTE = Endpoint(
 )
 
 
-def decide(token: JoinToken, wanted: str) -> str:
+def agree_on_owner(token: JoinToken, wanted: str) -> str:
     """Return the fingerprint of the only node that may ever use a token.
 
-    `wanted` is the fingerprint of the node that asks. Raises `NotNow` if no majority answers, or if
+    `wanted` is the fingerprint of the requester. Raises `RetryLater` without a majority, or if
     others are deciding at the same moment.
     """
     own_id, number = selectors.self_info().node_id, 0
@@ -65,22 +65,22 @@ def decide(token: JoinToken, wanted: str) -> str:
             clock.sleep(_rng.uniform(0, PAUSE_SECONDS_MAX))
         stored = JoinVote.objects.filter(token_id=token.token_id).first()
         ballot = Ballot(max(number, stored.promised_number if stored else 0) + 1, own_id)
-        promises, number = _ask(token, ballot, "")
+        promises, number = _collect_votes(token, ballot, "")
         if not selectors.electorate().is_reached(promises):
             continue
         value = value_to_propose(promises.values(), wanted)
-        accepted, number = _ask(token, ballot, value)
+        accepted, number = _collect_votes(token, ballot, value)
         if selectors.electorate().is_reached(accepted):
             return value
-    raise NotNow(
+    raise RetryLater(
         "No majority of the members can be reached, or they have not agreed yet which node may "
         "use the token. The node keeps trying."
     )
 
 
-def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote], int]:
+def _collect_votes(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote], int]:
     """Return the votes that were granted, by node, and the highest ballot that was promised."""
-    vote, is_granted = cast(token.token_id, ballot, value)
+    vote, is_granted = cast_vote(token.token_id, ballot, value)
     votes, highest = {ballot.node_id: vote}, vote.promised.number
     if not is_granted:
         return {}, highest
@@ -88,7 +88,7 @@ def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote],
     peers = {node.address: node.node_id for node in selectors.registered_peers()}
     replies = call_many(map(PeerClient, peers), VOTE.parsed_by(_parse_vote), request)
     for address, (vote, is_granted, their_token) in replies.answers.items():
-        join_tokens.absorb([their_token])
+        join_tokens.merge_tokens([their_token])
         highest = max(highest, vote.promised.number)
         if is_granted:
             votes[peers[address]] = vote
@@ -96,8 +96,8 @@ def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote],
 
 
 def _parse_vote(answer: VoteAnswer) -> tuple[Vote, bool, JoinToken]:
-    promised, accepted = _ballot_of(*answer["promised"]), _ballot_of(*answer["accepted"])
-    vote = Vote(promised=promised, accepted=accepted, value=_value_in(answer))
+    promised, accepted = _parse_ballot(*answer["promised"]), _parse_ballot(*answer["accepted"])
+    vote = Vote(promised=promised, accepted=accepted, value=_parse_value(answer))
     return vote, answer.get("is_granted", False), token_from_json(answer["token"])
 
 
@@ -106,9 +106,9 @@ def receive_vote(sender: str, data: VoteRequest) -> VoteAnswer:
     if not selectors.read().own.is_member:
         raise ClusterConflict("This node is not a member yet and cannot vote.")
     token = token_from_json(data["token"])
-    ballot = Ballot(whole_number(data, "number", INCARNATION_MAX), sender)
-    join_tokens.absorb([token])
-    vote, is_granted = cast(token.token_id, ballot, _value_in(data))
+    ballot = Ballot(parse_int_field(data, "number", INCARNATION_MAX), sender)
+    join_tokens.merge_tokens([token])
+    vote, is_granted = cast_vote(token.token_id, ballot, _parse_value(data))
     return {
         "is_granted": is_granted,
         "promised": (vote.promised.number, vote.promised.node_id),
@@ -118,20 +118,20 @@ def receive_vote(sender: str, data: VoteRequest) -> VoteAnswer:
     }
 
 
-def _value_in(data: Mapping[str, object]) -> str:
+def _parse_value(data: Mapping[str, object]) -> str:
     value = data.get("value", "")
     if not isinstance(value, str) or len(value) > VALUE_CHARS_MAX:
         raise MalformedMessage("value must be a fingerprint.")
     return value
 
 
-def _ballot_of(number: int, node_id: str) -> Ballot:
+def _parse_ballot(number: int, node_id: str) -> Ballot:
     if not 0 <= number <= INCARNATION_MAX:
         raise MalformedMessage("The number of a ballot is out of range.")
     return Ballot(number, node_id)
 
 
-def cast(token_id: str, ballot: Ballot, value: str) -> tuple[Vote, bool]:
+def cast_vote(token_id: str, ballot: Ballot, value: str) -> tuple[Vote, bool]:
     """Promise or, with a value, accept; return this member's vote, and whether it was granted."""
     with transaction.atomic():
         row, _ = JoinVote.objects.select_for_update().get_or_create(

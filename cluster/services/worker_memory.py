@@ -59,15 +59,15 @@ class WorkerMemory:
         with self._lock:
             self._detector.observe(node_id, now)
 
-    def vouch(self, node_id: str, now: float) -> None:
+    def record_indirect_ack(self, node_id: str, now: float) -> None:
         with self._lock:
-            self._detector.vouch(node_id, now)
+            self._detector.record_indirect_ack(node_id, now)
 
     def is_silent(self, node_id: str, now: float) -> bool:
         with self._lock:
             return self._detector.is_silent(node_id, now)
 
-    def store_verdicts(self, rows: Mapping[str, Node], now: float) -> None:
+    def store_liveness(self, rows: Mapping[str, Node], now: float) -> None:
         """Store which peers became suspect or failed; they recover only by being heard."""
         for node_id, row in rows.items():
             if row.is_self or row.state == Lifecycle.LEFT:
@@ -75,10 +75,10 @@ class WorkerMemory:
             with self._lock:
                 verdict = self._detector.verdict(node_id, now)
             if _SEVERITY[verdict] > _SEVERITY[Liveness(row.liveness)]:
-                fields = {"liveness": verdict.value, **member_table.verdict_fields(row, verdict)}
-                member_table.change(row, fields, reason="is silent", only_if_silent=True)
+                fields = {"liveness": verdict.value, **member_table.failure_fields(row, verdict)}
+                member_table.update_row(row, fields, reason="is silent", only_if_silent=True)
 
-    def notice_start(self, lifecycle: Lifecycle) -> None:
+    def reset_if_restarted(self, lifecycle: Lifecycle) -> None:
         """Forget the progress of joining when this node starts again."""
         if lifecycle == Lifecycle.STARTING and self._lifecycle != Lifecycle.STARTING:
             self.has_met_seed = self.has_tried = self.has_compared = self.has_copied = False
@@ -100,7 +100,7 @@ def worker_memory() -> WorkerMemory:
 
 @receiver(setting_changed)
 @process_state.on_reset
-def forget(**_: object) -> None:
+def reset_state(**_: object) -> None:
     global _memory
     with _lock:
         _memory = None

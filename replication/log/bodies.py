@@ -20,7 +20,13 @@ from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import BodyBroken, BodyLost, BodyMissing, BodySealed, BodyStoreDown
+from rs3gw.storage.errors import (
+    BodyLost,
+    BodyMissing,
+    BodyStoreDown,
+    BodyUndecryptable,
+    EncryptionKeyRequired,
+)
 
 logger = logging.getLogger(__name__)
 BLOB_PATH = "/_cluster/blob/"
@@ -68,7 +74,7 @@ def local_file(entry: Entry, start: int, length: int) -> IO[bytes] | None:
     file = _open_intact_file(entry.sha256, entry.size_bytes, start)
     if file is not None:
         try:
-            file_sums.check(file, entry.sha256, start, length)
+            file_sums.verify_range(file, entry.sha256, start, length)
         except OSError as error:
             file.close()
             _report_read_error(entry.sha256, entry.size_bytes, error)
@@ -82,7 +88,7 @@ def _report_read_error(sha256: str, size_bytes: int, error: OSError) -> None:
 
 def _open_intact_file(sha256: str, size_bytes: int, start: int) -> IO[bytes] | None:
     """Return the open file of a body; report a damaged one instead."""
-    file, problem = blobs.open_whole(sha256, size_bytes, start)
+    file, problem = blobs.open_checked(sha256, size_bytes, start)
     if problem:
         report_damage(sha256, size_bytes, problem)
     return file
@@ -91,7 +97,7 @@ def _open_intact_file(sha256: str, size_bytes: int, start: int) -> IO[bytes] | N
 def _read_intact_inline(sha256: str, size_bytes: int) -> bytes | None:
     """Return a small body that is stored here; report a damaged one instead."""
     data = rows.read_inline_unchecked(sha256)
-    if data is None or rows.is_whole(sha256, data):
+    if data is None or rows.matches_hash(sha256, data):
         return data
     report_damage(sha256, size_bytes, "the bytes in its database row do not match its hash")
     return None
@@ -137,7 +143,7 @@ def _data_key(entry: Entry, key: bytes | None) -> bytes | None:
     if "key" in encryption:
         return keyring.unwrap(encryption["key_id"], encryption["key"])
     if key is None:
-        raise BodySealed
+        raise EncryptionKeyRequired
     return key
 
 
@@ -164,19 +170,19 @@ def _decrypt_range(
     Raises:
         BodyBroken: The bytes are damaged, or encrypted with another key.
     """
-    stored_bytes = encrypted_bodies.sealed_size(size_bytes)
+    stored_bytes = encrypted_bodies.encrypted_size(size_bytes)
     span = encrypted_bodies.frame_span(start, length, size_bytes)
     try:
         salt = encrypted_bodies.salt_of(
             b"".join(read_body_range(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
         )
         stored = read_body_range(sha256, stored_bytes, span.offset, span.length)
-        yield from encrypted_bodies.open_range(
+        yield from encrypted_bodies.decrypt_range(
             stored, key, salt, start=start, length=length, size_bytes=size_bytes
         )
-    except encrypted_bodies.SealedBodyBroken:
+    except encrypted_bodies.DecryptionFailed:
         logger.exception("the body %s cannot be decrypted", sha256)
-        raise BodyBroken from None
+        raise BodyUndecryptable from None
 
 
 def read_body_range(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
@@ -246,7 +252,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
 def fetch_tiered_bodies(entry: Entry) -> None:
     """Put the files of a moved version on this node's disk, before a new version shares them."""
     for sha256, size_bytes in entry.bodies():
-        blobs.renew(sha256)
+        blobs.reset_age(sha256)
         if not is_inline(size_bytes) and not has_body(sha256):
             blobs.stage_stored(read_body_range(sha256, size_bytes, 0, size_bytes)).install()
 
@@ -298,7 +304,7 @@ class _PeerReader:
             ) as chunks:
                 for chunk in chunks:
                     if is_first:
-                        recent_failures.record_answer(
+                        recent_failures.record_response(
                             self._node.node_id, clock.monotonic() - asked_at
                         )
                         is_first = False

@@ -115,7 +115,7 @@ def delete_context_for(bucket: Bucket) -> VectorClock | None:
     """Return the causal context for deleting this bucket; None while changes are in flight."""
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
-    contents = list(bucket_rows.bucket_histories(bucket))
+    contents = list(bucket_rows.version_clocks(bucket))
     writers = {actor for history in contents for actor in history}
     of_members = {a: frontiers.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
     return delete_context(contents, of_members)
@@ -294,7 +294,7 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
         if incarnation != family.home:
             bucket_rows.move_versions(rows[incarnation], home, but=family.seen)
     is_alive = not home.delete_hlc
-    if not is_alive and not bucket_rows.shows_unseen(home, family.seen):
+    if not is_alive and not bucket_rows.has_unseen_objects(home, family.seen):
         return False
     if family.seen:
         bucket_rows.purge_versions(home, family.seen)

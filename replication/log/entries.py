@@ -24,7 +24,7 @@ from rs3gw.storage.core.attribute_merging import (
     TIER,
     Attribute,
 )
-from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
     MODIFIED_MS,
@@ -32,7 +32,7 @@ from rs3gw.storage.core.objects import (
     Entry,
     ObjectHeaders,
     PartInfo,
-    Settlement,
+    ResolvedConflict,
 )
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import Stamp
@@ -233,7 +233,7 @@ def entry_from_event(event: ReplicationEvent, bucket: Bucket) -> Entry:
         last_modified=clock.from_ms(modified_ms),
         origin_node=event.origin_node,
         origin_region=event.origin_region,
-        settles=Settlement.from_json(payload["settles"]) if "settles" in payload else None,
+        settles=ResolvedConflict.from_json(payload["settles"]) if "settles" in payload else None,
         placing=placing_of(event),
     )
 
@@ -317,5 +317,5 @@ def event_bodies(event: ReplicationEvent) -> list[tuple[str, int]]:
         return [(event.body_sha256, event.body_size_bytes)] if event.body_sha256 else []
     parts = map(PartInfo.from_json, event.payload["parts"])
     is_sealed = bool(event.payload.get("headers", {}).get("encryption"))
-    size_of = sealed_size if is_sealed else int
+    size_of = encrypted_size if is_sealed else int
     return [(part.sha256, size_of(part.size_bytes)) for part in parts]

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rs3gw.common import database
 from rs3gw.common.slots import Slot
-from rs3gw.storage.core.attribute_merging import TIER, Mark
+from rs3gw.storage.core.attribute_merging import TIER, TierMark
 from rs3gw.storage.models import VersionAttribute
 
 # Given hash, size, start and length, yields that range from an endpoint, checked, or nothing if no
@@ -40,6 +40,6 @@ def moved_version(sha256: str) -> tuple[int, int] | None:
     return None if found is None else (found[0], found[1])
 
 
-def tier_mark(actor: int, seq: int) -> Mark:
+def tier_mark(actor: int, seq: int) -> TierMark:
     found = VersionAttribute.objects.filter(actor=actor, seq=seq, name=TIER).first()
-    return Mark.from_json({} if found is None else found.value)
+    return TierMark.from_json({} if found is None else found.value)

@@ -189,7 +189,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     for sha256 in set(hashes).difference(wanted):
         if _SHA256.match(sha256):
             # The upload may take hours, and until it ends nothing keeps the collector away.
-            blobs.renew(sha256)
+            blobs.reset_age(sha256)
     begun = {h: size for h in wanted if (size := blobs.received_bytes(h))}
     return {"wanted": wanted, "begun": begun}
 
@@ -236,7 +236,7 @@ def _receive_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
 
 def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
     try:
-        return JsonResponse({"size_bytes": blobs.receive_rest(sha256, start, chunks)})
+        return JsonResponse({"size_bytes": blobs.resume_receive(sha256, start, chunks)})
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
@@ -244,7 +244,7 @@ def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpRespo
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
-    stored = blobs.open_held(sha256)
+    stored = blobs.open_local(sha256)
     if stored is None:
         return _error_response(404, BodyMissing.code, "This node does not hold that body.")
     size_bytes = stored.size_bytes

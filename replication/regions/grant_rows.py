@@ -69,7 +69,7 @@ def publish_unsent(*, author: str = "") -> bool:
     unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
     if not any(rows.exists() for rows in unsent.values()):
         return True
-    if cluster.nodes_without(FEATURE) or cluster.closed_because():
+    if cluster.nodes_without(FEATURE) or cluster.write_refusal_reason():
         return False
     for scope, rows in unsent.items():
         for key in list(rows.values_list("pk", flat=True)):

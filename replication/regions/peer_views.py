@@ -38,7 +38,7 @@ from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
 from rs3gw.storage import blobs, commit, rows, selectors
-from rs3gw.storage.blobs import open_held
+from rs3gw.storage.blobs import open_local
 
 CANARY_BYTES_MAX = 512 * 1024
 
@@ -115,7 +115,7 @@ def canary(_: Caller, data: bytes) -> str:
     small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]
     name = hashlib.sha256(small).hexdigest()
     commit.run(lambda: rows.upsert_inline(name, small))
-    body = open_held(staged.sha256_hex)
+    body = open_local(staged.sha256_hex)
     if rows.read_inline(name) != small or body is None:
         raise CanaryLost
     return hashlib.sha256(b"".join(body.read(0, body.size_bytes))).hexdigest()

@@ -24,7 +24,13 @@ from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.status import selectors
 from replication.log.writes import quorum_reads
-from replication.repair.core.catch_up_state import Applied, CatchUp, count, lack_of, still_lacking
+from replication.repair.core.catch_up_state import (
+    Applied,
+    CatchUp,
+    count_changes,
+    missing_ranges,
+    still_missing,
+)
 from rs3gw.common import clock, identity, shared_state
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
@@ -35,8 +41,8 @@ logger = logging.getLogger(__name__)
 CHECK_SECONDS = 0.5
 RECHECK_SECONDS = 0.05
 # If a thread sleeps for longer than this, its process or machine was stopped meanwhile.
-PAUSE_SECONDS = 2.0
-ASK_SECONDS = 1.0
+SUSPENSION_SECONDS = 2.0
+REQUEST_TIMEOUT_SECONDS = 1.0
 WAIT_SECONDS_MAX = 2.0
 CHECKS = background_thread(
     "replication.threads.catch_up",
@@ -44,17 +50,17 @@ CHECKS = background_thread(
     hangs_after_seconds=60,
     runs_unconfirmed=True,
 )
-NOT_CURRENT = (
+NOT_CAUGHT_UP = (
     "This node was down and is still catching up with the other nodes. Retry in a moment, or ask "
     "another node."
 )
 
 
-def _begin(now: float, *, is_serving: bool = False) -> CatchUp:
+def _new_catch_up(now: float, *, is_serving: bool = False) -> CatchUp:
     return CatchUp(now, settings.RS3GW_CATCH_UP_WAIT_SECONDS, is_serving=is_serving)
 
 
-class _Watch:
+class _CatchUpMonitor:
     """Tracks whether this process has to catch up; requests wait here until it has."""
 
     def __init__(self) -> None:
@@ -70,13 +76,13 @@ class _Watch:
         """Start the watcher thread, assuming that this process has missed changes."""
         now = clock.monotonic()
         self._due_at = now + CHECK_SECONDS
-        self._catch_up = self._after_start = _begin(now)
+        self._catch_up = self._after_start = _new_catch_up(now)
         threading.Thread(target=self._run, name="catch-up", daemon=True).start()
 
     def current(self) -> CatchUp | None:
         """Return what this node has to catch up with; None when there is nothing."""
-        if clock.monotonic() - self._due_at > PAUSE_SECONDS:
-            self._notice_pause()
+        if clock.monotonic() - self._due_at > SUSPENSION_SECONDS:
+            self._restart_after_suspension()
         if self._catch_up is not None and self._is_node_current[0]:
             with self._changed:
                 if self._catch_up is self._after_start:
@@ -89,12 +95,12 @@ class _Watch:
         with self._changed:
             return self._changed.wait_for(lambda: self._catch_up is None, seconds)
 
-    def _notice_pause(self) -> None:
+    def _restart_after_suspension(self) -> None:
         with self._changed:
             now = clock.monotonic()
             # Another thread may have noticed it a moment ago.
-            if now - self._due_at > PAUSE_SECONDS:
-                self._catch_up, self._due_at = _begin(now), now + CHECK_SECONDS
+            if now - self._due_at > SUSPENSION_SECONDS:
+                self._catch_up, self._due_at = _new_catch_up(now), now + CHECK_SECONDS
 
     def _run(self) -> None:
         while True:
@@ -113,11 +119,11 @@ class _Watch:
         self.current()
         known, now = self._catch_up, clock.monotonic()
         is_after_start = known is not None and known is self._after_start
-        self._due_at = now + ASK_SECONDS
+        self._due_at = now + REQUEST_TIMEOUT_SECONDS
         if cluster_selectors.is_copying():
             # The node is still copying from a member; catching up begins afterwards.
             self._is_node_current[0] = False
-            self._catch_up = self._after_start = _begin(now)
+            self._catch_up = self._after_start = _new_catch_up(now)
             return
         peers = cluster_selectors.registered_peers()
         was_cut_off, self._is_cut_off = (
@@ -125,7 +131,7 @@ class _Watch:
             not cluster_selectors.is_quorum_available(),
         )
         if known is None and was_cut_off:
-            known = _begin(now, is_serving=True)
+            known = _new_catch_up(now, is_serving=True)
             if self._is_cut_off:
                 # Ask those that were silent: an answer shows earlier than a
                 # heartbeat that they are back. One that is stopping answers too, but will be gone.
@@ -146,48 +152,48 @@ def _advance(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
     """Ask the others for their progress, or check which missing changes have arrived."""
     if not peers:
         known.is_over = True
-    elif known.has_to_ask:
-        theirs = _ask(
+    elif known.needs_peer_progress:
+        theirs = _fetch_applied_ranges(
             peers, selectors.applied_ranges(), is_enough=lambda answers: len(answers) >= len(peers)
         )
         known.record(selectors.applied_ranges(), theirs, clock.monotonic())
     else:
-        known.settle(selectors.applied_ranges(), clock.monotonic())
+        known.discard_arrived(selectors.applied_ranges(), clock.monotonic())
 
 
-_watch = _Watch()
+_monitor = _CatchUpMonitor()
 
 
 def start() -> None:
     """Start catching up; call it when this process begins to answer S3 requests."""
-    _watch.start()
+    _monitor.start()
 
 
-def is_current() -> bool:
+def is_caught_up() -> bool:
     """Return whether this node has what the others wrote while it was away; mostly at no cost."""
-    return _watch.current() is None
+    return _monitor.current() is None
 
 
-def wait_until_current() -> bool:
-    """Wait up to `WAIT_SECONDS_MAX` until `is_current`; return whether it is."""
-    if _watch.current() is None:
+def wait_until_caught_up() -> bool:
+    """Wait up to `WAIT_SECONDS_MAX` until `is_caught_up`; return whether it is."""
+    if _monitor.current() is None:
         return True
-    return _watch.wait(WAIT_SECONDS_MAX)
+    return _monitor.wait(WAIT_SECONDS_MAX)
 
 
 def why_not_ready() -> str:
     """Return why this node is not ready for clients, and for how long; "" if it is."""
-    known = _watch.current()
+    known = _monitor.current()
     return "" if known is None or known.is_serving else known.explain(clock.monotonic())
 
 
-def refresh(bucket: Bucket, key: str) -> None:
+def refresh_key(bucket: Bucket, key: str) -> None:
     """Fetch what the others have of a key, while this node is catching up.
 
     Raises:
         ReadRefused: A member that has what is lacking here does not answer.
     """
-    known = _watch.current()
+    known = _monitor.current()
     wanted = set(known.holders) if known is not None else set()
     if not wanted:
         wanted = {node.node_id for node in cluster_selectors.routable() if not node.is_self}
@@ -205,23 +211,26 @@ def wait_for_confirmed() -> None:
     """
     peers = cluster_selectors.registered_peers()
     own = selectors.applied_ranges()
-    answers = _ask(peers, own, is_enough=_is_majority)
+    answers = _fetch_applied_ranges(peers, own, is_enough=_is_majority)
     if not _is_majority(answers):
         raise ReadRefused
-    lack = lack_of(own, answers)
+    lack = missing_ranges(own, answers)
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while lack and clock.monotonic() < deadline:
         clock.sleep(quorum_reads.TOKEN_POLL_SECONDS)
-        lack = still_lacking(lack, selectors.applied_ranges())
+        lack = still_missing(lack, selectors.applied_ranges())
     if not lack:
         return
     own = selectors.applied_ranges()
-    answers = _ask(peers, own, is_enough=lambda answers: len(answers) >= len(peers))
-    lack = lack_of(own, answers, lambda holders: _may_be_confirmed(holders, answers))
+    answers = _fetch_applied_ranges(
+        peers, own, is_enough=lambda answers: len(answers) >= len(peers)
+    )
+    lack = missing_ranges(own, answers, lambda holders: _may_be_confirmed(holders, answers))
     if lack:
         raise ReadRefused(
-            f"This node is still missing {count(lack)} changes that other nodes have, and this "
-            "bucket requires complete listings. Retry in a moment, or on another node."
+            f"This node is still missing {count_changes(lack)} changes that other nodes have, "
+            "and this bucket requires complete listings. "
+            "Retry in a moment, or on another node."
         )
 
 
@@ -242,15 +251,20 @@ def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> boo
 # --- what each member has applied ----------------------------------------------------------------
 
 
-def _ask(
+def _fetch_applied_ranges(
     peers: Sequence[NodeInfo], own: Applied, *, is_enough: quorum_reads.QuorumCheck
 ) -> dict[str, Applied]:
     """Return what members have applied, including members that failed a moment ago."""
-    endpoint, query = FRONTIER.parsed_by(_applied_in), FrontierQuery(ranges=digest_of(own))
-    return call_many(peers, endpoint, query, until=is_enough, timeout_seconds=ASK_SECONDS).answers
+    endpoint, query = (
+        FRONTIER.parsed_by(_parse_applied_ranges),
+        FrontierQuery(ranges=digest_of(own)),
+    )
+    return call_many(
+        peers, endpoint, query, until=is_enough, timeout_seconds=REQUEST_TIMEOUT_SECONDS
+    ).answers
 
 
-def answer(known_digest: str) -> dict[str, object]:
+def applied_ranges_response(known_digest: str) -> dict[str, object]:
     """Return what this node has applied, as JSON; nothing if the asking node has the same."""
     own = selectors.applied_ranges()
     if digest_of(own) == known_digest:
@@ -263,7 +277,7 @@ def digest_of(applied: Applied) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-def _applied_in(answer: Mapping[str, object]) -> Applied:
+def _parse_applied_ranges(answer: Mapping[str, object]) -> Applied:
     """Parse a member's answer. Earlier releases report only up to the first gap."""
     found = {}
     for actor, value in answer.items():

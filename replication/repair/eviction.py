@@ -18,7 +18,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.services import joining
 from cluster.services.errors import ClusterConflict
-from cluster.services.member_table import REMOVED_WHILE_AWAY
+from cluster.services.member_table import REMOVED_WHILE_DOWN
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_owners, entries, event_log
 from replication.log.core.applied_by_all import may_evict
@@ -108,7 +108,7 @@ def evict_member(node_id: str, *, reason: str, author: str) -> None:
         raise ControlError(f"{node_id} is already evicted.")
 
 
-def end(row: Eviction, outcome: str) -> None:
+def end_eviction(row: Eviction, outcome: str) -> None:
     """End an eviction: the lanes to the member begin anew."""
     ended = Eviction.objects.filter(pk=row.pk, ended_at__isnull=True).update(
         ended_at=clock.utcnow(), outcome=outcome
@@ -118,17 +118,17 @@ def end(row: Eviction, outcome: str) -> None:
         lanes.ensure_lanes()
 
 
-def end_settled() -> None:
+def end_obsolete_evictions() -> None:
     """End the evictions of nodes that have left, or are back with an empty disk."""
     for row in member_progress.open_evictions():
         node = cluster_selectors.member(row.node_id)
         if node is None:
-            end(row, "left the region")
+            end_eviction(row, "left the region")
         elif node.actor != row.actor and node.is_member:
-            end(row, "came back with a new disk")
+            end_eviction(row, "came back with a new disk")
 
 
-def for_gossip() -> dict[str, object]:
+def gossip_section() -> dict[str, object]:
     """Return this node's gossip section."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
@@ -142,22 +142,26 @@ def for_gossip() -> dict[str, object]:
         "frontiers": {str(actor): seq for actor, seq in own_progress.frontiers.items()},
         "settled": {str(actor): seq for actor, seq in own_progress.settled.items()},
     }
-    optional = {"evicted": evicted, "rejoined": _rejoined(own.node_id), "skipped": _skips()}
+    optional = {
+        "evicted": evicted,
+        "rejoined": _rejoined_incarnation(own.node_id),
+        "skipped": _skipped_ranges(),
+    }
     return section | {name: value for name, value in optional.items() if value}
 
 
-def _rejoined(own_id: str) -> int:
+def _rejoined_incarnation(own_id: str) -> int:
     return max((number for node_id, number in _ended() if node_id == own_id), default=0)
 
 
-def _skips() -> dict[str, list[list[int]]]:
+def _skipped_ranges() -> dict[str, list[list[int]]]:
     skips: dict[str, list[list[int]]] = {}
     for row in _first_skips():
         skips.setdefault(row.destination, []).append([row.actor, row.low, row.high])
     return skips
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
+def merge_gossip_section(node_id: str, section: object) -> None:
     """Store a member's gossip section; ignore it if it is malformed."""
     node = cluster_selectors.member(node_id)
     if node is None or node.is_self or not isinstance(section, dict):
@@ -177,7 +181,7 @@ def _apply_rejoined(node: NodeInfo, incarnation: int) -> None:
         return
     for row in member_progress.open_evictions():
         if row.node_id == node.node_id and row.incarnation <= incarnation:
-            end(row, "joined again")
+            end_eviction(row, "joined again")
 
 
 def _apply_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
@@ -200,7 +204,7 @@ def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None
     own = cluster_selectors.self_info()
     if not member_progress.is_active_member() or incarnation > own.incarnation:
         return
-    if incarnation <= _rejoined(own.node_id) or member_progress.is_rejoining():
+    if incarnation <= _rejoined_incarnation(own.node_id) or member_progress.is_rejoining():
         return
     logger.warning("this node was evicted by %s, so it joins again: %s", sender.node_id, reason)
     commit.run(lambda: _record_own_eviction(own, reason, sender))
@@ -216,13 +220,13 @@ def rejoin() -> None:
             logger.info("this node cannot join again yet: %s", error)
 
 
-def note_removal(node_id: str) -> None:
+def evict_self_if_removed(node_id: str) -> None:
     """Treat this node as evicted if it was removed while away: its state may be very old."""
     own = cluster_selectors.read().own
     if node_id != own.node_id or own.is_member or member_progress.is_rejoining():
         return
     last = next(iter(cluster_selectors.transitions(node_id, limit=1)), None)
-    if last is not None and last.reason == REMOVED_WHILE_AWAY:
+    if last is not None and last.reason == REMOVED_WHILE_DOWN:
         commit.run(lambda: _record_own_eviction(own, last.reason, own))
 
 
@@ -252,10 +256,10 @@ def _apply_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
     known = selectors.frontiers()
     missing = [one for one in ranges if known.get(one[0], 0) < one[2]]
     if missing:
-        commit.run(lambda: _close(missing))
+        commit.run(lambda: _close_gaps(missing))
 
 
-def _close(ranges: list[tuple[int, int, int]]) -> None:
+def _close_gaps(ranges: list[tuple[int, int, int]]) -> None:
     for actor, low, high in ranges:
         close_gap(actor, low, high)
 
@@ -280,8 +284,8 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
     shard = clock_shards.shard_of(row.bucket, row.key)
 
     def change() -> ReplicationEvent:
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
-        _decide(row, QuarantineOutcome.ACCEPTED, author)
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+        _record_outcome(row, QuarantineOutcome.ACCEPTED, author)
         bucket = _target_bucket(row)
         entry = entries.entry_from_event(event, bucket)
         own = identity.load().node_id
@@ -316,10 +320,10 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
 
 def discard_quarantined(row: QuarantinedVersion, *, author: str) -> None:
     """Discard a quarantined object; its bodies are deleted when nothing else needs them."""
-    commit.run(lambda: _decide(row, QuarantineOutcome.DISCARDED, author))
+    commit.run(lambda: _record_outcome(row, QuarantineOutcome.DISCARDED, author))
 
 
-def _decide(row: QuarantinedVersion, outcome: QuarantineOutcome, author: str) -> None:
+def _record_outcome(row: QuarantinedVersion, outcome: QuarantineOutcome, author: str) -> None:
     open_rows = QuarantinedVersion.objects.filter(pk=row.pk, outcome=QuarantineOutcome.OPEN)
     if not open_rows.update(outcome=outcome, decided_by=author, decided_at=clock.utcnow()):
         raise ControlError(f"{row} was already decided.")

@@ -33,7 +33,7 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 logger = logging.getLogger(__name__)
 RETRY_SECONDS = 30.0
-ROWS_AT_ONCE = 20
+ROWS_PER_BATCH = 20
 _KEY_ROWS = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s"
@@ -51,11 +51,11 @@ def repair_rows(*row_ids: int) -> bool:
 
     It asks members, so no transaction may be open.
     """
-    damaged = sorted({*row_ids, *damaged_rows.take_noted()})
-    for row_id in damaged[ROWS_AT_ONCE:]:
-        damaged_rows.note(row_id)
+    damaged = sorted({*row_ids, *damaged_rows.pop_reported()})
+    for row_id in damaged[ROWS_PER_BATCH:]:
+        damaged_rows.report(row_id)
     with _lock:
-        repaired = [_try_repair(row_id) for row_id in damaged[:ROWS_AT_ONCE]]
+        repaired = [_try_repair(row_id) for row_id in damaged[:ROWS_PER_BATCH]]
     return any(repaired)
 
 
@@ -71,14 +71,14 @@ def _try_repair(row_id: int) -> bool:
     return False
 
 
-def waiting() -> list[int]:
+def unrepaired_row_ids() -> list[int]:
     """Return the first damaged rows that no member had when they were found."""
     noted = DamagedBody.objects.filter(repaired_at=None, is_needed=True).order_by("pk")
     row_ids = noted.values_list("entry_row", flat=True).exclude(entry_row=None)
-    return [row_id for row_id in row_ids[:ROWS_AT_ONCE] if row_id is not None]
+    return [row_id for row_id in row_ids[:ROWS_PER_BATCH] if row_id is not None]
 
 
-def join(batch: Batch) -> None:
+def merge_with_repair(batch: Batch) -> None:
     """Merge remote entries like `backfill.merge_entries`, and repair damaged rows in their way.
 
     Raises:
@@ -106,7 +106,7 @@ def _repair(row_id: int) -> bool:
     if row is None or row_sums.is_intact(row):
         _mark_repaired([row_id])
         return True
-    if row_sums.has_wrong_mark(row):
+    if row_sums.has_wrong_latest_flag(row):
         # Only the flag for the latest version is wrong, and it can be recomputed.
         _commit_repair(partial(_recompute_latest, row[1], row[2]))
         return True
@@ -137,7 +137,7 @@ def _commit_repair(change: Callable[[], None]) -> None:
 
 def _recompute_latest(bucket_id: int, key: str) -> None:
     _lock_key(bucket_id, key)
-    versions.show_latest(bucket_id, key, rows.read_siblings(bucket_id, key))
+    versions.update_latest_flag(bucket_id, key, rows.read_siblings(bucket_id, key))
 
 
 def _lock_key(bucket_id: int, key: str) -> None:
@@ -147,11 +147,11 @@ def _lock_key(bucket_id: int, key: str) -> None:
 
 def _damaged_rows_of_key(row: database.Row) -> list[database.Row]:
     """Return a damaged row and the others of its key: none can be replaced while one is left."""
-    of_key = database.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
+    of_key = database.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_valid_text(row[2]) else []
     return [row, *(r for r in of_key if r[0] != row[0] and not row_sums.is_intact(r))]
 
 
-def is_text(value: object) -> bool:
+def is_valid_text(value: object) -> bool:
     """Return whether a value can be a key; invalid UTF-8 arrives as surrogates."""
     return isinstance(value, str) and not _SURROGATE.search(value)
 
@@ -165,7 +165,7 @@ def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
     by_dot = call_many(members, ENTRIES_BY_DOT.parsed_by(decode_batch), dots)
     batches: list[Batch | None] = [*by_dot.answers.values()]
     bucket = Bucket.objects.filter(pk=damaged[0][1]).first()
-    if bucket is not None and is_text(damaged[0][2]):
+    if bucket is not None and is_valid_text(damaged[0][2]):
         request = KeyRequest(bucket=bucket.name, key=damaged[0][2], digest="")
         batches += call_many(members, DIFFERING_VERSIONS, request).answers.values()
     return [batch for batch in batches if batch is not None and batch.events]
@@ -191,8 +191,8 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
     _lock_key(bucket_id, key)
     # Changes such as tags belong to the dot of a version, not to its row, and stay.
     rows.delete_versions(row_ids, keeps_attributes=True)
-    if is_text(key):
-        versions.show_latest(bucket_id, key, rows.read_siblings(bucket_id, key))
+    if is_valid_text(key):
+        versions.update_latest_flag(bucket_id, key, rows.read_siblings(bucket_id, key))
     for batch in batches:
         backfill.merge_page(batch)
 
@@ -230,13 +230,13 @@ def _mark_repaired(row_ids: Sequence[int]) -> None:
         commit.run(lambda: records.update(repaired_at=clock.utcnow()))
 
 
-def give_up() -> int:
+def delete_unrepairable_rows() -> int:
     """Delete the damaged rows that no member has; return how many.
 
     Their objects are lost then, and can be written anew. The damaged rows stay in quarantine.
     """
     removed = 0
-    while hopeless := [row_id for row_id in waiting() if not _repair(row_id)]:
+    while hopeless := [row_id for row_id in unrepaired_row_ids() if not _repair(row_id)]:
         for row_id in hopeless:
             for row in rows.read_rows([row_id]):
                 row_ids = [int(one[0]) for one in _damaged_rows_of_key(row)]

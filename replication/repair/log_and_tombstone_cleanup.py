@@ -68,7 +68,7 @@ from rs3gw.storage.models import (
 
 logger = logging.getLogger(__name__)
 BATCH_ROWS = 200
-TOMBSTONES_LOOKED_AT_MAX = 20_000
+TOMBSTONES_SCANNED_MAX = 20_000
 ATTRIBUTES_MAX = 20_000
 BUCKETS_MAX = 500
 REVISIONS_KEPT = 100
@@ -87,7 +87,7 @@ _ORPHANS = (
 )
 # Where the last run stopped: (hlc, row id).
 _cursor: list[tuple[int, int]] = [(-1, 0)]
-EVENTS_AT_ONCE = 1000
+EVENTS_PER_BATCH = 1000
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
 
@@ -97,7 +97,7 @@ def _reset() -> None:
     _cursor[0] = (-1, 0)
 
 
-def forget_tombstones() -> int:
+def purge_tombstones() -> int:
     """Delete settled tombstones that are old enough; return how many."""
     region = member_progress.region_progress()
     if region.blocked_because:
@@ -105,16 +105,16 @@ def forget_tombstones() -> int:
         return 0
     age_ms = int(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS * 1000)
     before = hlc.pack(clock.now_ms() - age_ms) if age_ms else 2**62
-    removed = _delete_settled_tombstones(region.common, before)
-    count("tombstones", removed)
+    removed = _purge_stable_tombstones(region.common, before)
+    count_removed("tombstones", removed)
     return removed
 
 
-def _delete_settled_tombstones(common: CommonProgress, before: int) -> int:
+def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
     removed = checked = 0
     # An import must not bring back keys that were deleted here, however long ago.
     kept = set(Bucket.objects.filter(name__in=selectors.importing_buckets()).values_list("pk"))
-    while checked < TOMBSTONES_LOOKED_AT_MAX:
+    while checked < TOMBSTONES_SCANNED_MAX:
         at_hlc, at_id = _cursor[0]
         page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
         settled = [
@@ -122,7 +122,7 @@ def _delete_settled_tombstones(common: CommonProgress, before: int) -> int:
         ]
         places = sorted({(row[1], row[2], row[3]) for row in settled})
         if places:
-            removed += commit.run(partial(_forget_versions, places, common, before))
+            removed += commit.run(partial(_purge_versions, places, common, before))
         checked += len(page)
         _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
         if len(page) < BATCH_ROWS:
@@ -136,7 +136,7 @@ def _sibling(row: Sequence[object]) -> Sibling:
     return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
 
 
-def _forget_versions(
+def _purge_versions(
     places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int
 ) -> int:
     def may_go(sibling: Sibling) -> bool:
@@ -145,10 +145,10 @@ def _forget_versions(
         return age < before and common.is_settled(sibling)
 
     def forget(bucket_id: int, key: str, version_id: str) -> int:
-        pick = conflict_strategies.picker(bucket_id)
+        pick = conflict_strategies.winner_picker(bucket_id)
         # A damaged row keeps its own key from being cleaned up, but not the other keys.
         with suppress(EntryDamaged):
-            return versions.forget_values(
+            return versions.purge_values(
                 bucket_id,
                 key,
                 version_id,
@@ -159,22 +159,24 @@ def _forget_versions(
     return sum(forget(*place) for place in places)
 
 
-def tidy() -> None:
+def purge_obsolete_rows() -> None:
     """Delete obsolete rows other than object versions; runs periodically."""
-    eviction.end_settled()
+    eviction.end_obsolete_evictions()
     member_progress.forget_former_members()
     region = member_progress.region_progress()
     _close_remote_gaps(region)
     if not region.blocked_because:
-        count("buckets", _forget_buckets(region.common))
+        count_removed("buckets", _purge_buckets(region.common))
     age_seconds = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS
-    count("attributes", _forget_attributes(hlc.pack(clock.now_ms() - int(age_seconds * 1000))))
-    count("revisions", _forget_revisions())
+    count_removed(
+        "attributes", _purge_attributes(hlc.pack(clock.now_ms() - int(age_seconds * 1000)))
+    )
+    count_removed("revisions", _purge_revisions())
     retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
-    count("deliveries", _forget_deliveries(clock.utcnow() - retention))
+    count_removed("deliveries", _purge_deliveries(clock.utcnow() - retention))
 
 
-def count(name: str, removed: int) -> None:
+def count_removed(name: str, removed: int) -> None:
     """Add to how many rows of a kind were deleted."""
     if removed:
         UpkeepCount.objects.get_or_create(name=name)
@@ -196,7 +198,7 @@ def _close_remote_gaps(region: RegionProgress) -> None:
             commit.run(partial(eviction.close_gap, actor, 1, closed))
 
 
-def _forget_attributes(before: int) -> int:
+def _purge_attributes(before: int) -> int:
     """Delete the attribute changes of versions that are gone for good."""
     applied = selectors.applied_ranges()
     removed = checked = after = 0
@@ -215,7 +217,7 @@ def _forget_attributes(before: int) -> int:
     return removed
 
 
-def _forget_revisions() -> int:
+def _purge_revisions() -> int:
     """Keep the newest values of each register."""
     crowded = (
         RegisterRevision.objects.values("register")
@@ -231,12 +233,12 @@ def _forget_revisions() -> int:
     return removed
 
 
-def _forget_deliveries(before: datetime) -> int:
+def _purge_deliveries(before: datetime) -> int:
     done = Delivery.objects.filter(state=DeliveryState.DONE, settled_at__lt=before)
     return done.delete()[0]
 
 
-def _forget_buckets(common: CommonProgress) -> int:
+def _purge_buckets(common: CommonProgress) -> int:
     """Delete buckets that were deleted everywhere and that no event can name any more.
 
     This takes two steps: first everyone must have what is known here, including the delete; then
@@ -252,19 +254,19 @@ def _forget_buckets(common: CommonProgress) -> int:
         reached = not is_new and common.has_reached(
             {int(actor): int(seq) for actor, seq in step.mark.items()}
         )
-        if not reached or _may_be_named_again(bucket):
+        if not reached or _may_still_be_referenced(bucket):
             continue
         if not step.is_last:
             BucketFarewell.objects.filter(pk=step.pk).update(mark=here, is_last=True)
             continue
         commit.run(partial(_remove_entries, bucket))
         # Taking entries out of the sums of the index needs the row of their bucket.
-        if index_sums.fold():
+        if index_sums.apply_pending_changes():
             removed += commit.run(partial(_remove_bucket, bucket))
     return removed
 
 
-def _may_be_named_again(bucket: Bucket) -> bool:
+def _may_still_be_referenced(bucket: Bucket) -> bool:
     """Return whether a region or a setting may still name the bucket, or a renamed one needs it."""
     name = bucket_state.base_name(bucket)
     is_remote = bucket.region != settings.RS3GW_REGION
@@ -286,7 +288,7 @@ def _remove_bucket(bucket: Bucket) -> int:
     name = bucket_state.base_name(bucket)
     if not _remove_entries(bucket):
         return 0
-    conflicts.drop_of(bucket)
+    conflicts.delete_bucket_records(bucket)
     BucketFarewell.objects.filter(pk=bucket.pk).delete()
     Register.objects.filter(scope=f"bucket:{bucket.incarnation}").delete()
     bucket.delete()
@@ -321,22 +323,22 @@ def trim_log(*, before: datetime) -> int:
             state__in=OPEN_STATES, lane__in=active.filter(shard=shard)
         ).values("event_id")
         deleted += _delete_events(events.exclude(pk__in=open_ids))
-    _forget_skips()
+    _purge_skipped_events()
     return deleted
 
 
 def _delete_events(events: QuerySet[ReplicationEventRecord]) -> int:
     deleted = 0
     while True:
-        ids = list(events.values_list("pk", flat=True)[:EVENTS_AT_ONCE])
+        ids = list(events.values_list("pk", flat=True)[:EVENTS_PER_BATCH])
         if ids:
             commit.run(ReplicationEventRecord.objects.filter(pk__in=ids).delete)
         deleted += len(ids)
-        if len(ids) < EVENTS_AT_ONCE:
+        if len(ids) < EVENTS_PER_BATCH:
             return deleted
 
 
-def _forget_skips() -> None:
+def _purge_skipped_events() -> None:
     """Delete the records of gaps that everyone concerned has closed."""
     reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     for row in SkippedEvent.objects.all():

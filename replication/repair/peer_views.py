@@ -44,16 +44,16 @@ from replication.log.writes.quorum_reads import claims
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
-from replication.repair.anti_entropy.index_comparison import DOTS_AT_ONCE
+from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import clock
 from rs3gw.storage import blobs, rows, unused_bodies
 from rs3gw.storage import selectors as storage_selectors
 
-NAMED_MAX = 500
+BODIES_PER_REQUEST_MAX = 500
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 
 
-class Outdated(RequestRefused):
+class RejoinRequired(RequestRefused):
     """An evicted or removed node sent entries that could undo deletes."""
 
     code = "JoinAgain"
@@ -61,7 +61,7 @@ class Outdated(RequestRefused):
     default_message = "This node was evicted or removed: it must join again."
 
 
-class HasNoVote(RequestRefused):
+class NotVotingMember(RequestRefused):
     """This node does not count for a majority yet: it is joining or has just started."""
 
     code = "NoMember"
@@ -69,17 +69,17 @@ class HasNoVote(RequestRefused):
     default_message = "This node does not know yet whether it has all confirmed writes."
 
 
-def _require_current(caller: Caller) -> None:
+def _reject_if_evicted(caller: Caller) -> None:
     if member_progress.is_evicted_or_removed(caller.node_id):
-        raise Outdated
+        raise RejoinRequired
 
 
 @serve(DIGEST)
 def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
     """Answer a question of a node that compares its index with this one."""
     with parsing_request():
-        question = index_queries.Question.from_json(request)
-    return index_queries.answer(question)
+        question = index_queries.IndexQuery.from_json(request)
+    return index_queries.run_query(question)
 
 
 @serve(ENTRIES_BY_WRITER)
@@ -91,14 +91,14 @@ def entries_by_writer(_: Caller, query: WriterQuery) -> bytes:
 @serve(HELD_BODIES)
 def blobs_held(_: Caller, request: OfferedBodies) -> HeldBodies:
     """Answer which of the named bodies are `present` here, and which are `held` for good."""
-    return holding_of(dict(request["bodies"][:NAMED_MAX]))
+    return body_inventory(dict(request["bodies"][:BODIES_PER_REQUEST_MAX]))
 
 
-def holding_of(wanted: Mapping[str, int]) -> HeldBodies:
+def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
     """Return which of these bodies, given with their sizes, are here and which are held."""
     names = [sha256 for sha256 in wanted if _SHA256.match(sha256)]
     # The marks must be read before the disk; see `replication.log.core.body_placement`.
-    unreliable = _unreliable(names)
+    unreliable = _unreliable_bodies(names)
     present = [sha256 for sha256 in names if _is_present(sha256, wanted[sha256])]
     held = [
         sha256
@@ -112,7 +112,7 @@ def holding_of(wanted: Mapping[str, int]) -> HeldBodies:
     return {"held": held, "present": present}
 
 
-def _unreliable(names: Sequence[str]) -> set[str]:
+def _unreliable_bodies(names: Sequence[str]) -> set[str]:
     """Return those bodies that are about to be deleted, are missing, or may be damaged."""
     marked = DropMark.objects.filter(sha256__in=names).values_list("sha256", flat=True)
     damaged = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)
@@ -138,8 +138,8 @@ def frontier(caller: Caller, query: FrontierQuery) -> dict[str, Any]:
     if "ranges" in query:
         if not cluster_selectors.self_info().has_all_writes:
             # Its answer would count towards a majority.
-            raise HasNoVote
-        return catch_up.answer(query["ranges"])
+            raise NotVotingMember
+        return catch_up.applied_ranges_response(query["ranges"])
     applied = selectors.highest_applied() if "highest" in query else selectors.frontiers()
     answer: dict[str, Any] = {str(actor): seq for actor, seq in applied.items()}
     if "told" in query and caller.is_member:
@@ -154,13 +154,13 @@ def entry_page(_: Caller, query: PageQuery) -> bytes:
 
 @serve(ENTRIES_BY_DOT)
 def entries_by_dot(_: Caller, request: Dots) -> bytes:
-    return backfill.encode_entries_by_dot(request["dots"][:DOTS_AT_ONCE])
+    return backfill.encode_entries_by_dot(request["dots"][:DOTS_PER_BATCH])
 
 
 def _merge_batch(caller: Caller, batch: bytes) -> None:
-    _require_current(caller)
+    _reject_if_evicted(caller)
     with parsing_request():
-        index_repair.join(decode_batch(batch))
+        index_repair.merge_with_repair(decode_batch(batch))
 
 
 merge_entries = serve(MERGE_ENTRIES)(_merge_batch)
@@ -172,7 +172,7 @@ def known_versions(_: Caller, request: Versions) -> KnownVersions:
     """Answer what this node knows of the named values: a node that joins again asks."""
     with parsing_request():
         keys = [(str(UUID(incarnation)), *rest) for incarnation, *rest in request["keys"]]
-    return {"known": returned_members.what_is_known(keys)}
+    return {"known": returned_members.report_known_versions(keys)}
 
 
 @serve(READ_REGISTERS)
@@ -183,7 +183,7 @@ def read_registers(_: Caller, query: RegisterQuery) -> ControlSnapshot:
 
 @serve(MERGE_REGISTERS)
 def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
-    _require_current(caller)
+    _reject_if_evicted(caller)
     with parsing_request():
         backfill.merge_control_snapshot(snapshot)
 
@@ -191,7 +191,7 @@ def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
 @serve(READ_KEY)
 def read_key(_: Caller, request: KeyRequest) -> bytes:
     if not cluster_selectors.has_vote():
-        raise HasNoVote
+        raise NotVotingMember
     bucket = storage_selectors.find_bucket(request["bucket"])
     return quorum_reads.encode_key_response(bucket, request["key"], request["digest"])
 
@@ -199,7 +199,7 @@ def read_key(_: Caller, request: KeyRequest) -> bytes:
 @serve(CLAIM_KEY)
 def claim_key(_: Caller, claim: ClaimRequest) -> bool:
     if not cluster_selectors.has_vote():
-        raise HasNoVote
+        raise NotVotingMember
     return claims.grant(claim["bucket"], claim["key"], claim["token"], clock.monotonic())
 
 

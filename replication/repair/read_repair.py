@@ -24,14 +24,14 @@ from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes import bucket_consistency, quorum_reads
 from replication.repair import catch_up
-from replication.repair.core.missing_changes import Shortfall
+from replication.repair.core.missing_changes import LagTracker
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-ASK_SECONDS = 0.4
-_ON_THE_WAY = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
-_asked = Counter(
+REQUEST_TIMEOUT_SECONDS = 0.4
+_NOT_ACTIVE_YET = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
+_remote_lookups = Counter(
     "rs3gw_missing_asked_total",
     "Lookups on other nodes for something that this node did not find while it was behind.",
     ["what", "outcome"],
@@ -39,82 +39,85 @@ _asked = Counter(
 
 
 # The changes that this node lacks; threads of both ports use it.
-_shortfall = shared_state.in_supervisor(__name__, Shortfall(clock.monotonic()))
+_lag_tracker = shared_state.in_supervisor(__name__, LagTracker(clock.monotonic()))
 _lock = threading.Lock()
 
 
 @process_state.on_reset
 def _reset() -> None:
     with _lock:
-        _shortfall.forget(clock.monotonic())
+        _lag_tracker.forget(clock.monotonic())
 
 
-def note_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
+def record_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
     """Record a member's frontiers."""
     own = frontiers()
     with _lock:
-        _shortfall.record(node_id, theirs, own, clock.monotonic())
+        _lag_tracker.record(node_id, theirs, own, clock.monotonic())
 
 
-def _members_to_ask() -> list[NodeInfo]:
+def _peers_if_behind() -> list[NodeInfo]:
     """Return the members that can be reached if this node is behind, else nobody."""
     peers = [node for node in cluster_selectors.routable() if not node.is_self]
-    if not peers or cluster_selectors.self_info().lifecycle in _ON_THE_WAY:
+    if not peers or cluster_selectors.self_info().lifecycle in _NOT_ACTIVE_YET:
         return peers
     if not _is_behind(peers):
         return []
     # Missing changes may have arrived since the last gossip, so look again before asking others.
     own = frontiers()
     with _lock:
-        _shortfall.settle(own)
+        _lag_tracker.discard_arrived(own)
     return peers if _is_behind(peers) else []
 
 
 def _is_behind(peers: list[NodeInfo]) -> bool:
     with _lock:
-        return _shortfall.is_behind([node.node_id for node in peers], clock.monotonic())
+        return _lag_tracker.is_behind([node.node_id for node in peers], clock.monotonic())
 
 
-def seek_missing_key(bucket: Bucket, key: str) -> bool:
+def fetch_key_if_behind(bucket: Bucket, key: str) -> bool:
     """Ask the others once for a key that is not found here, if this node is behind.
 
     Returns:
         Whether anything came, so that looking again may find it.
     """
-    peers = _members_to_ask()
+    peers = _peers_if_behind()
     if not peers:
         return False
     request, endpoint = quorum_reads.key_request(bucket, key), quorum_reads.DIFFERING_VERSIONS
     replies = call_many(
-        link_breakers.usable_members(peers), endpoint, request, timeout_seconds=ASK_SECONDS
+        link_breakers.usable_members(peers), endpoint, request, timeout_seconds=REQUEST_TIMEOUT_SECONDS
     )
-    taken = [_take_key(batch) for batch in replies.answers.values() if batch is not None]
-    return _count("key", is_found=any(taken))
+    taken = [_merge_key_entries(batch) for batch in replies.answers.values() if batch is not None]
+    return _count_lookup("key", is_found=any(taken))
 
 
-def _take_key(batch: Batch) -> bool:
+def _merge_key_entries(batch: Batch) -> bool:
     if batch.events:
         backfill.merge_entries(batch)
     return bool(batch.events)
 
 
-def seek_missing_bucket(name: str) -> bool:
+def fetch_bucket_if_behind(name: str) -> bool:
     """Ask the others once for a bucket that is not known here; return whether anything came.
 
     Its settings are fetched too, so its access rules apply from the first request.
     """
-    peers = _members_to_ask()
+    peers = _peers_if_behind()
     if not peers:
         return False
     query = RegisterQuery(bucket=name)
     replies = call_many(
-        link_breakers.usable_members(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
+        link_breakers.usable_members(peers),
+        READ_REGISTERS,
+        query,
+        timeout_seconds=REQUEST_TIMEOUT_SECONDS,
     )
-    taken = [_take_bucket(snapshot) for snapshot in replies.answers.values()]
-    return _count("bucket", is_found=any(taken))
+    taken = [_merge_bucket_snapshot(snapshot) for snapshot in replies.answers.values()]
+    return _count_lookup("bucket", is_found=any(taken))
 
 
-def _take_bucket(snapshot: ControlSnapshot) -> bool:
+def _merge_bucket_snapshot(snapshot: ControlSnapshot) -> bool:
     """Merge what a member knows of a bucket; return whether it knows any."""
     try:
         if snapshot["buckets"]:
@@ -125,8 +128,8 @@ def _take_bucket(snapshot: ControlSnapshot) -> bool:
         return False
 
 
-def _count(what: str, *, is_found: bool) -> bool:
-    _asked.labels(what, "found" if is_found else "missing").inc()
+def _count_lookup(what: str, *, is_found: bool) -> bool:
+    _remote_lookups.labels(what, "found" if is_found else "missing").inc()
     return is_found
 
 
@@ -139,8 +142,8 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
     """
     if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
         quorum_reads.refresh_key(bucket, key)
-    elif not catch_up.is_current():
-        catch_up.refresh(bucket, key)
+    elif not catch_up.is_caught_up():
+        catch_up.refresh_key(bucket, key)
     elif is_behind:
         quorum_reads.refresh_from_all_members(bucket, key)
 
@@ -152,16 +155,16 @@ def prepare_listing(bucket: Bucket) -> None:
         ReadRefused: This node was away, or the bucket's reads ask a majority; too few members
             answer, or what they have does not arrive in time.
     """
-    if not catch_up.wait_until_current():
-        raise ReadRefused(catch_up.NOT_CURRENT)
+    if not catch_up.wait_until_caught_up():
+        raise ReadRefused(catch_up.NOT_CAUGHT_UP)
     if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
         catch_up.wait_for_confirmed()
 
 
-def seek_key(bucket: Bucket, key: str) -> bool:
+def fetch_missing_key(bucket: Bucket, key: str) -> bool:
     """Ask the others for a key that is not found here; return whether anything came."""
     # Quorum reads have asked a majority already.
-    return bucket_consistency.consistency_of(bucket).read != ReadMode.QUORUM and seek_missing_key(
+    return bucket_consistency.consistency_of(bucket).read != ReadMode.QUORUM and fetch_key_if_behind(
         bucket, key
     )
 
@@ -185,5 +188,5 @@ def prepare_delete(bucket: Bucket, key: str) -> None:
     Raises:
         ReadRefused: A member that has it does not answer.
     """
-    if not catch_up.is_current():
-        catch_up.refresh(bucket, key)
+    if not catch_up.is_caught_up():
+        catch_up.refresh_key(bucket, key)

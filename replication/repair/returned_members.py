@@ -24,12 +24,12 @@ from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
 from replication.log.status import member_progress, selectors
 from replication.models import Eviction, MemberFrontier, QuarantinedVersion, ReplicationEventRecord
 from replication.repair.core.rejoin_decisions import (
-    Answer,
-    Fate,
-    Known,
+    MemberReport,
+    MemberReports,
+    RejoinAction,
     ReturnedValue,
-    judge,
-    uncovers,
+    choose_action,
+    would_expose_sibling,
 )
 from rs3gw.common import clock, identity
 from rs3gw.storage import (
@@ -67,7 +67,7 @@ class _ReviewContext:
     shared: Mapping[int, int]
 
 
-def review(node: NodeInfo) -> int:
+def reconcile_after_eviction(node: NodeInfo) -> int:
     """Decide about what this node holds, if it was evicted; return how many objects were set aside.
 
     Runs after the index was copied from `node`, and before this node is a member again.
@@ -114,11 +114,11 @@ def _review_rows(
     count = after = 0
     while page := _page(after, deletes=deletes):
         after = page[-1].row_id or 0
-        known = _ask_all(context, page)
-        fates = [(e, _judge(context, e, k)) for e, k in zip(page, known, strict=True)]
-        sent |= {(entry.actor, entry.seq) for entry, fate in fates if fate == Fate.SEND}
-        commit.run(partial(_carry_out, fates, node))
-        count += sum(fate == Fate.SET_ASIDE for _, fate in fates)
+        known = _fetch_all_reports(context, page)
+        fates = [(e, _choose_action(context, e, k)) for e, k in zip(page, known, strict=True)]
+        sent |= {(entry.actor, entry.seq) for entry, fate in fates if fate == RejoinAction.SEND}
+        commit.run(partial(_apply_actions, fates, node))
+        count += sum(fate == RejoinAction.SET_ASIDE for _, fate in fates)
     return count
 
 
@@ -131,33 +131,33 @@ def _page(after: int, *, deletes: bool) -> list[Entry]:
     return rows.intact_entries(rows.read_rows(ids))
 
 
-def _ask_all(context: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
+def _fetch_all_reports(context: _ReviewContext, page: Sequence[Entry]) -> list[MemberReports]:
     """Return what the members know of each entry; only the source has to answer."""
-    first = _ask(context.source, page)
+    first = _fetch_reports(context.source, page)
     unclear = [
         index
         for index, entry in enumerate(page)
         if not first[index].has_row or entry.seq > context.shared.get(entry.actor, entry.seq)
     ]
-    more: dict[int, tuple[Answer, ...]] = {}
+    more: dict[int, tuple[MemberReport, ...]] = {}
     for member in context.others if unclear else ():
         try:
-            answers = _ask(member, [page[index] for index in unclear])
+            answers = _fetch_reports(member, [page[index] for index in unclear])
         except transport.PeerError as error:
             logger.info("a member did not answer; the review continues without it: %s", error)
             continue
         for index, answer in zip(unclear, answers, strict=True):
             more[index] = (*more.get(index, ()), answer)
-    return [Known(answer, more.get(index, ())) for index, answer in enumerate(first)]
+    return [MemberReports(answer, more.get(index, ())) for index, answer in enumerate(first)]
 
 
-def _ask(member: NodeInfo, page: Sequence[Entry]) -> list[Answer]:
+def _fetch_reports(member: NodeInfo, page: Sequence[Entry]) -> list[MemberReport]:
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
     keys = [
         (str(buckets[e.bucket_id].incarnation), e.key, e.version_id, e.actor, e.seq) for e in page
     ]
     return [
-        Answer(
+        MemberReport(
             has_row="row" in facts,
             has_version="version" in facts,
             was_applied="applied" in facts,
@@ -168,7 +168,7 @@ def _ask(member: NodeInfo, page: Sequence[Entry]) -> list[Answer]:
     ]
 
 
-def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
+def report_known_versions(keys: Iterable[Sequence[object]]) -> list[list[str]]:
     """Return what this node knows of values that another one brings back.
 
     Args:
@@ -204,8 +204,8 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
     return answers
 
 
-def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
-    best = winner(_same_version(entry), conflict_strategies.picker(entry.bucket_id))
+def _choose_action(context: _ReviewContext, entry: Entry, known: MemberReports) -> RejoinAction:
+    best = winner(_version_siblings(entry), conflict_strategies.winner_picker(entry.bucket_id))
     is_own = entry.actor in context.old
     value = ReturnedValue(
         is_own=is_own,
@@ -215,37 +215,37 @@ def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
         is_named=entry.version_id != NULL_VERSION,
         is_tombstone=entry.is_tombstone,
     )
-    return judge(known, value)
+    return choose_action(known, value)
 
 
 def _is_entry(value: Sibling, entry: Entry) -> bool:
     return value.row_dot == (entry.actor, entry.seq)
 
 
-def _same_version(entry: Entry) -> list[Sibling]:
+def _version_siblings(entry: Entry) -> list[Sibling]:
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
     return [sibling for sibling in siblings if sibling.version_id == entry.version_id]
 
 
-def _carry_out(fates: Sequence[tuple[Entry, Fate]], node: NodeInfo) -> None:
+def _apply_actions(fates: Sequence[tuple[Entry, RejoinAction]], node: NodeInfo) -> None:
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry, _ in fates})
     for entry, fate in fates:
         bucket = buckets[entry.bucket_id]
-        has_live = any(not s.is_tombstone for s in _same_version(entry))
-        if uncovers(fate, is_tombstone=entry.is_tombstone, has_live_rival=has_live):
+        has_live = any(not s.is_tombstone for s in _version_siblings(entry))
+        if would_expose_sibling(fate, is_tombstone=entry.is_tombstone, has_live_rival=has_live):
             continue
-        if fate == Fate.WRITE_AGAIN:
-            _write_again(entry, bucket)
-        elif fate == Fate.SET_ASIDE:
+        if fate == RejoinAction.WRITE_AGAIN:
+            _rewrite_as_new_change(entry, bucket)
+        elif fate == RejoinAction.SET_ASIDE:
             _quarantine_and_remove(entry, bucket, node)
-        elif fate == Fate.DROP:
+        elif fate == RejoinAction.DROP:
             _remove_from_index(entry)
 
 
-def _write_again(entry: Entry, bucket: Bucket) -> None:
+def _rewrite_as_new_change(entry: Entry, bucket: Bucket) -> None:
     """Write a value as a new change that supersedes the value and its siblings."""
     shard = clock_shards.shard_of(bucket.name, entry.key)
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     own = identity.load().node_id
     fresh = replace(entry, row_id=None, origin_node=own, origin_region=settings.RS3GW_REGION)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None)
@@ -260,7 +260,7 @@ def _quarantine_and_remove(entry: Entry, bucket: Bucket, node: NodeInfo) -> None
 
 
 def _remove_from_index(entry: Entry) -> None:
-    versions.forget_values(
+    versions.purge_values(
         entry.bucket_id,
         entry.key,
         entry.version_id,

@@ -22,16 +22,16 @@ from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ClockShard
 
 logger = logging.getLogger(__name__)
-ASK_SECONDS = 2.0
+REQUEST_TIMEOUT_SECONDS = 2.0
 
 
-def is_behind(highest: Mapping[int, int]) -> bool:
+def has_lost_own_changes(highest: Mapping[int, int]) -> bool:
     """Return whether a peer has more of this node's changes than this node itself."""
     own = ClockShard.objects.values_list("actor", "seq")
     return any(highest.get(actor, 0) > seq for actor, seq in own)
 
 
-def has_forgotten(reported: Mapping[int, int]) -> bool:
+def has_frontier_regressed(reported: Mapping[int, int]) -> bool:
     """Return whether one of this node's frontiers is lower than it once reported."""
     own = selectors.frontiers()
     return any(seq > own.get(actor, 0) for actor, seq in reported.items())
@@ -40,16 +40,19 @@ def has_forgotten(reported: Mapping[int, int]) -> bool:
 def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
     """Ask all peers at once whether this node's data is older than what they know of it.
 
-    Each has `ASK_SECONDS` at most; those that do not answer are left out.
+    Each has `REQUEST_TIMEOUT_SECONDS` at most; those that do not answer are left out.
     """
     query = FrontierQuery(highest="1", told=identity.load().actor)
     replies = call_many(
-        peers, FRONTIER.parsed_by(_parse_progress), query, timeout_seconds=ASK_SECONDS
+        peers, FRONTIER.parsed_by(_parse_progress), query, timeout_seconds=REQUEST_TIMEOUT_SECONDS
     )
     for node_id, error in replies.errors.items():
         logger.info("%s did not report its progress: %s", node_id, error)
     answers = replies.answers.values()
-    return any(is_behind(highest) or has_forgotten(reported) for highest, reported in answers)
+    return any(
+        has_lost_own_changes(highest) or has_frontier_regressed(reported)
+        for highest, reported in answers
+    )
 
 
 def _parse_progress(answer: dict[str, Any]) -> tuple[dict[int, int], dict[int, int]]:
@@ -66,13 +69,13 @@ def renew_actor() -> int:
     """
     node = Identity(node_id=identity.load().node_id, actor=ids.new_actor())
     identity.propose(node)
-    commit.run(lambda: take_actor(node.actor))
+    commit.run(lambda: switch_actor(node.actor))
     identity.adopt_proposed()
     logger.warning("%s uses the writer id %s from now on", node.node_id, node.actor)
     return node.actor
 
 
-def take_actor(actor: int) -> None:
+def switch_actor(actor: int) -> None:
     """Change this node's writer id in the database, inside the caller's transaction."""
     for old_actor, seq in clock_shards.change_actor(actor):
         if seq:

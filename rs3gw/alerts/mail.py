@@ -97,7 +97,7 @@ def remove(*, author: str) -> None:
 
 def share_local_server() -> None:
     """Let nodes without RS3GW_SMTP_URL use this node's."""
-    if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.closed_because():
+    if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.write_refusal_reason():
         return
     name, configured = identity.load().node_id, settings.RS3GW_MAIL
     offered = registers.read(MAIL_SCOPE, name)

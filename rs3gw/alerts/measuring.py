@@ -106,7 +106,7 @@ def _measure_node() -> dict[Key, float]:
         "quarantined": failures.quarantined_count(),
         "tombstones_held": bool(failures.tombstone_retention_reason()),
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
-        "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
+        "disk_used": 100.0 * disk_space.used_fraction(*disk_space.measure()),
     }
     return {(name, ""): float(value) for name, value in values.items()}
 

@@ -16,7 +16,7 @@ from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
+from rs3gw.storage.quota_fields import QuotaSerializer, pop_quota
 
 OBJECTS_MAX = 1000
 _FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
@@ -131,7 +131,7 @@ class BucketViewSet(
 
     def perform_create(self, serializer: Any) -> None:
         fields = dict(serializer.validated_data)
-        quota = wanted_quota(None, fields)
+        quota = pop_quota(None, fields)
         bucket = bucket_writes.create_bucket(**fields)
         if quota is not None:
             author = self.request.user.get_username()
@@ -142,7 +142,7 @@ class BucketViewSet(
     def partial_update(self, request: Request, data: Data, name: str) -> object:
         """Set how much a bucket may hold."""
         bucket = self.get_object()
-        quota = wanted_quota(bucket, data)
+        quota = pop_quota(bucket, data)
         if quota is not None:
             bucket_writes.save_quota(bucket=bucket, quota=quota, author=request.user.get_username())
         return self.get_object()

@@ -63,7 +63,7 @@ def read_key(key_file: str, passphrase_file: str) -> BackupKey:
 def seal(records: Iterable[bytes], key: BackupKey) -> Iterator[bytes]:
     salt = secrets.token_bytes(SALT_BYTES)
     yield MAGIC + (_PASSPHRASE if key.is_passphrase else _KEY) + salt.hex().encode() + b"\n"
-    yield from encrypted_bodies.seal(
+    yield from encrypted_bodies.encrypt_stream(
         records, key.derive(salt), secrets.token_bytes(encrypted_bodies.SALT_BYTES)
     )
 
@@ -90,10 +90,10 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     # `tee` keeps every chunk in memory for as long as its second iterator exists.
     del start
     try:
-        for plain in encrypted_bodies.open_stream(stored, derived):
+        for plain in encrypted_bodies.decrypt_stream(stored, derived):
             is_open = True
             yield plain
-    except encrypted_bodies.SealedBodyBroken as error:
+    except encrypted_bodies.DecryptionFailed as error:
         if is_open:
             raise BackupDamaged(str(error)) from None
         raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
@@ -108,7 +108,7 @@ def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     with_mark = replace(key, secret=BOM + key.secret)
     for candidate, start in ((key, chunks), (with_mark, again)):
         derived = candidate.derive(salt)
-        with suppress(encrypted_bodies.SealedBodyBroken):
-            next(encrypted_bodies.open_stream(start, derived))
+        with suppress(encrypted_bodies.DecryptionFailed):
+            next(encrypted_bodies.decrypt_stream(start, derived))
             return derived
     return key.derive(salt)

@@ -60,7 +60,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
     def records() -> Iterator[bytes]:
         yield writer.manifest({**manifest, "secrets": secrets})
         # Bodies that are deleted meanwhile stay until they are written.
-        with unused_bodies.held():
+        with unused_bodies.pause_collection():
             with tables.snapshot():
                 yield from tables.dump(writer, has_bodies=has_bodies)
             if has_bodies:
@@ -263,7 +263,7 @@ def _propose_new_identity(node_id: str) -> None:
     """Take a new writer id; should this process die after the commit, the next start adopts it."""
     node = Identity(node_id=node_id, actor=ids.new_actor())
     identity.propose(node)
-    writer_ids.take_actor(node.actor)
+    writer_ids.switch_actor(node.actor)
 
 
 def _upgrade(node_id: str) -> None:

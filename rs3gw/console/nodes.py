@@ -41,7 +41,7 @@ from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
-from rs3gw.storage.selectors import whole_usage
+from rs3gw.storage.selectors import total_usage
 
 LOW_SPACE_PERCENT = 10
 # Shares are shown in whole percent; one shard of eight is enough for that.
@@ -90,7 +90,7 @@ class Disk:
 
     @property
     def used_percent(self) -> int:
-        return int(100 * disk_space.used_share(self.free_bytes, self.total_bytes))
+        return int(100 * disk_space.used_fraction(self.free_bytes, self.total_bytes))
 
     @property
     def is_nearly_full(self) -> bool:
@@ -130,7 +130,7 @@ class NodeRow:
 def nodes_page(request: HttpRequest) -> HttpResponse:
     plan, rows = body_holders.current_plan(), _node_rows()
     warnings = [
-        selectors.closed_because(),
+        selectors.write_refusal_reason(),
         *foreign_seeds.problems(),
         plan.withheld,
         secret_rotation.status_text(),
@@ -139,7 +139,7 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         "title": "Nodes",
         "tiles": [_nodes_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
         "rows": rows,
-        "newcomers": join_tokens.waiting(),
+        "newcomers": join_tokens.waiting_tokens(),
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
         "more": MORE_PAGES,
@@ -164,7 +164,7 @@ def _node_rows() -> list[NodeRow]:
     names, views = reachability.matrix()
     by_name = {node.node_id: node for node in members}
     shares = _object_shares(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
-    _, total_bytes = whole_usage()
+    _, total_bytes = total_usage()
     db_rows = selectors.snapshot().rows
     rows = []
     for facts in node_facts(members, evicted=failures.evicted_nodes()):

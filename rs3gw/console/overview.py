@@ -225,7 +225,7 @@ def _collect_signals() -> ProblemSignals:
         differs_from=failures.divergent_peer(),
         newcomers=join_tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.problems()), ""),
-        certificate=certificates.problem(),
+        certificate=certificates.expiry_warning(),
         differing_settings=region_wide_settings.describe(cluster.differing_settings()),
         late_rule=_late_rule_text(link_samples.late_rules(sample)),
         parked=_refusal_findings(),

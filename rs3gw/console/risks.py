@@ -122,7 +122,7 @@ def _redundancy_findings() -> Iterator[Finding]:
 
 
 def _quorum_findings() -> Iterator[Finding]:
-    if closed := cluster.closed_because():
+    if closed := cluster.write_refusal_reason():
         yield Finding("bad", "This node refuses writes", closed, [OPEN_NODES])
     if nodes.majority_tile().tone == "warn":
         tone = "info" if settings.RS3GW_REPLICATION_MODE == "async" else "warn"

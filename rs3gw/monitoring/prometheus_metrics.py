@@ -119,7 +119,7 @@ def _cluster_metrics() -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_disk_used_ratio",
         "How full the disk of the data directory is, from 0 to 1.",
-        disk_space.used_share(*disk_space.measure()),
+        disk_space.used_fraction(*disk_space.measure()),
     )
     yield _gauge(
         "rs3gw_node_unconfirmed",

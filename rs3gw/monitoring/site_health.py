@@ -46,7 +46,7 @@ class SiteHealth:
 
 def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
-    full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
+    full = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
     # It is not notified of a fail-over, so load balancers must not send it writes.
     unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []

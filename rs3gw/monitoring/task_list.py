@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Any, get_type_hints
 
 from cluster import selectors as cluster
-from cluster.core.json_shapes import checker
+from cluster.core.json_shapes import build_validator
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call, json_of
@@ -32,7 +32,7 @@ def _parse_task_status(row: dict[str, Any]) -> TaskStatus:
         if hint == datetime | None:
             values[name] = None if row[name] is None else datetime.fromisoformat(row[name])
         else:
-            values[name] = checker(hint)(row[name])
+            values[name] = build_validator(hint)(row[name])
     return TaskStatus(**values)
 
 

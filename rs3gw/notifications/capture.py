@@ -29,7 +29,7 @@ from rs3gw.notifications.core.minio_messages import user_metadata
 from rs3gw.notifications.core.target_settings import S3
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import commit, rows
-from rs3gw.storage.core.attribute_merging import Mark
+from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
@@ -154,7 +154,7 @@ def queue_event(
         actor=event.actor,
         request_id=request_ids.request_of(event.event_id),
         node=event.origin_node,
-        storage_class=Mark.from_json(event.payload["value"]).name if is_moved else "",
+        storage_class=TierMark.from_json(event.payload["value"]).name if is_moved else "",
         seq=seq,
     )
     items = {
@@ -207,7 +207,7 @@ def queue_read_event(
             )
 
     try:
-        if commit.run_soon(change):
+        if commit.run_in_background(change):
             return
     except DatabaseError as error:
         logger.warning("the notification of a read cannot be queued: %s", error)

@@ -86,7 +86,7 @@ def deliver_to_target(name: str) -> None:
     """Send to a target for a while, unless another node does."""
     row = NotificationTarget.objects.filter(name=name)
     target = row.first()
-    if target is None or cluster.closed_because():
+    if target is None or cluster.write_refusal_reason():
         return
     # A node that was stopped considers the others failed, though they have sent its queued events.
     region = queue_sync.sync_with_members(name, include_failed=not cluster.is_quorum_available())

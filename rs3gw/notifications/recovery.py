@@ -22,7 +22,7 @@ from rs3gw.notifications.core.event_messages import EventFacts
 from rs3gw.notifications.models import LogScan, NotificationTarget
 from rs3gw.notifications.queue import Item
 from rs3gw.storage import clock_shards, commit, rows, selectors
-from rs3gw.storage.core.attribute_merging import Mark
+from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import MODIFIED_MS
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, ClockShard, ObjectVersion
@@ -151,7 +151,7 @@ def _scan_page(scan_id: int) -> None:
 def _causes_notifications(event: ReplicationEvent) -> bool:
     """Return whether a row of the log is a change that causes notifications."""
     if event.kind == EventKind.PUT_OBJECT_TIER:
-        return bool(Mark.from_json(event.payload["value"]).uid)
+        return bool(TierMark.from_json(event.payload["value"]).uid)
     is_exact_import = MODIFIED_MS in event.payload.get("headers", {}).get("imported", {})
     is_import = is_exact_import and capture.cause_of(event, capture.Cause()) != capture.REPLICATION
     return event.kind in entries.KEY_KINDS and not is_import

@@ -131,7 +131,7 @@ def revoke_deleted_accounts() -> None:
     """Remove accounts from all targets after a paired region with shared users deleted them."""
     lists = NotificationTarget.objects.values_list("accounts", flat=True)
     accounts = {account for accounts in lists for account in accounts}
-    if accounts and not cluster.closed_because():
+    if accounts and not cluster.write_refusal_reason():
         deleted = Register.objects.filter(scope="s3_user", name__in=accounts, is_deleted=True)
         for account, author in list(deleted.values_list("name", "author")):
             revoke_account(account, author=author)

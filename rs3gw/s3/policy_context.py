@@ -89,7 +89,7 @@ def _upload_headers(request: S3Request) -> Mapping[str, str]:
     upload = find_upload(request)
     if upload is None:
         return {}
-    headers = uploads.conditions_in(upload.headers)
+    headers = uploads.stored_conditions(upload.headers)
     # An earlier release did not keep this header, and every part repeats it.
     if upload.headers.get("encryption", {}).get("alg") == encryption.CUSTOMER_KIND:
         headers[f"{encryption.CUSTOMER}algorithm"] = encryption.AES256

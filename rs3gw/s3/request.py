@@ -220,7 +220,7 @@ class S3Request:
         name = self.target.bucket
         found = _bucket_with_settings(name)
         if found is None:
-            read_repair.seek_missing_bucket(name)
+            read_repair.fetch_bucket_if_behind(name)
             return selectors.get_bucket(name)
         bucket, self.settings = found
         return bucket
@@ -245,7 +245,7 @@ class S3Request:
         read_repair.prepare_read(bucket, key, is_behind=self.is_behind)
         entry = selectors.find_version(bucket, key, version_id)
         # When the client has seen more, `prepare_read` has already asked the other nodes.
-        if entry is None and not self.is_behind and read_repair.seek_key(bucket, key):
+        if entry is None and not self.is_behind and read_repair.fetch_missing_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None or entry.headers.imported:
             entry = read_through.find_at_source(

@@ -116,14 +116,14 @@ def _repair_and_retry(request: S3Request, operation: str, damage: EntryDamaged) 
 def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:
     is_read, key = request.method in routes.READS, request.target.key
     # Before anything else: access keys and policies too may have changed while this node was down.
-    if is_read and not catch_up.wait_until_current() and not key:
-        raise S3Error("ServiceUnavailable", catch_up.NOT_CURRENT)
+    if is_read and not catch_up.wait_until_caught_up() and not key:
+        raise S3Error("ServiceUnavailable", catch_up.NOT_CAUGHT_UP)
     try:
         request.caller = authentication.authenticate(request)
     except S3Error as error:
         # An unknown access key may have been created while this node was down.
-        if error.code == "InvalidAccessKeyId" and not catch_up.is_current():
-            raise S3Error("ServiceUnavailable", catch_up.NOT_CURRENT) from None
+        if error.code == "InvalidAccessKeyId" and not catch_up.is_caught_up():
+            raise S3Error("ServiceUnavailable", catch_up.NOT_CAUGHT_UP) from None
         raise
     if request.raw_query:
         _check_query(request)

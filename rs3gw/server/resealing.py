@@ -187,7 +187,7 @@ def _reseal_rows(
 def _replace_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:
     """Replace the headers of a version; return False if they have changed meanwhile."""
     try:
-        return row_checks.exchange_headers(row_id, text, renewed)
+        return row_checks.compare_and_set_headers(row_id, text, renewed)
     except EntryDamaged:
         outcome.record_lost(f"{INDEX} {row_id}")
         return True

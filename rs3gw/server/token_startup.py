@@ -65,7 +65,7 @@ def join(certificate: Certificate | None, report: Callable[[str], object]) -> No
     server.start()
     try:
         seeds = settings.RS3GW_CLUSTER_SEED_NODES
-        token_join.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=show_progress)
+        token_join.join_with_token(settings.RS3GW_JOIN_TOKEN, seeds, report=show_progress)
     finally:
         server.stop(0)
     _restart_process()

@@ -60,7 +60,9 @@ def _is_original_at(address: str) -> bool:
     That reveals a cloned machine, whose files look the same as before.
     """
     has_moved = address not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
-    can_probe = has_moved and bool(cluster_conf.first_key()) and not data_location.may_be_served()
+    can_probe = (
+        has_moved and bool(cluster_conf.initial_signing_key()) and not data_location.may_be_served()
+    )
     return can_probe and readmission.occupant_of(address) == Occupant.ORIGINAL
 
 

@@ -175,7 +175,7 @@ def _unknown_absence_check(why: str) -> Check:
 
 def _compatibility_check(peer: NodeInfo) -> Check:
     """Check that this release and a peer's have a protocol version in common."""
-    is_compatible = bool(protocol_versions.agreed(peer.protocol))
+    is_compatible = bool(protocol_versions.negotiate(peer.protocol))
     first = peer.node_id if protocol_versions.is_older(peer.protocol) else "this node"
     return Check(
         name="peer",

@@ -35,7 +35,7 @@ class NodeEncryption:
     """Encrypts the cluster port with this node's certificate, and asks clients for theirs."""
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
-        context = certificates.own().get().serving
+        context = certificates.node_tls().get().serving
         is_optional = certificates.mode() is TlsMode.OPTIONAL
         return TlsChannel(sock, send_timeout_seconds, context, allows_plaintext=is_optional)
 
@@ -93,7 +93,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
 
 def reload_certificates(certificate: Certificate | None) -> None:
     if certificates.mode() is not TlsMode.OFF:
-        certificates.own().reload()
+        certificates.node_tls().reload()
     if certificate is None:
         return
     try:

@@ -57,7 +57,7 @@ def publish_changes() -> None:
     """Replicate local changes of people to the other nodes."""
     if (
         not settings.RS3GW_CLUSTER_ENABLED
-        or cluster.closed_because()
+        or cluster.write_refusal_reason()
         or not any(_pending_changes())
     ):
         return

@@ -27,7 +27,7 @@ from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import disk_reserve, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
-from rs3gw.storage.core.block_sums import Summing
+from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, EntityTooLarge, StorageFull
 
@@ -101,7 +101,7 @@ def stage(
     if key is None:
         return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
-    body = stage_stored(encrypted_bodies.seal(_hashed(chunks, digests), key, salt))
+    body = stage_stored(encrypted_bodies.encrypt_stream(_hashed(chunks, digests), key, salt))
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
@@ -113,7 +113,7 @@ def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
         EntityTooLarge: No body of RS3GW_OBJECT_SIZE_MAX is so large, even when it is encrypted.
         StorageFull: The disk is full or fails.
     """
-    size_max_bytes = encrypted_bodies.sealed_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
+    size_max_bytes = encrypted_bodies.encrypted_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
     return _stage(chunks, Digests(also=["sha256"]), size_max_bytes)
 
 
@@ -133,15 +133,15 @@ def _stage(chunks: Iterable[bytes], digests: Digests, size_max_bytes: int) -> St
         head += chunk
         if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             return _stage_file(head, iterator, digests, size_max_bytes)
-    if not disk_reserve.has_room_in_database(int(clock.monotonic() * 10)):
-        raise StorageFull.because("The body cannot be written", disk_reserve.no_room())
+    if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
+        raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
     return StagedBody(*digests.finish(), inline=bytes(head))
 
 
 def _stage_file(
     head: bytearray, rest: Iterator[bytes], digests: Digests, size_max_bytes: int
 ) -> StagedBody:
-    directory, summing = incoming_directory(), Summing()
+    directory, summing = incoming_directory(), BlockHasher()
     try:
         fd, name = tempfile.mkstemp(dir=directory)
     except OSError as error:
@@ -157,9 +157,9 @@ def _stage_file(
                 size_bytes += _write_all(file, chunk)
                 if size_bytes > size_max_bytes:
                     raise EntityTooLarge
-            if not disk_reserve.has_room():
-                raise disk_reserve.no_room()
-            file_sums.keep_sums(file, summing.result())
+            if not disk_reserve.has_free_space():
+                raise disk_reserve.disk_full_error()
+            file_sums.store_sums(file, summing.result())
             # A failed sync fails the request; it is never tried again on the same file.
             os.fsync(file.fileno())
     except OSError as error:
@@ -192,7 +192,7 @@ def install_file(temporary: Path, sha256: str) -> None:
     Raises:
         BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it; the file stays.
     """
-    if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.take(sha256, temporary):
+    if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.upload(sha256, temporary):
         temporary.unlink()
         return
     target = file_path(sha256)
@@ -232,7 +232,7 @@ def open_file(sha256: str) -> IO[bytes] | None:
     return None
 
 
-def open_whole(sha256: str, size_bytes: int, start: int = 0) -> tuple[IO[bytes] | None, str]:
+def open_checked(sha256: str, size_bytes: int, start: int = 0) -> tuple[IO[bytes] | None, str]:
     """Open the file of a body that must have this size, and be readable from `start`.
 
     Returns:
@@ -275,11 +275,11 @@ def is_installed(sha256: str) -> bool:
     return file_path(sha256).exists() or s3_bodies.size_of(sha256) is not None
 
 
-def renew(sha256: str) -> None:
+def reset_age(sha256: str) -> None:
     """Reset the age of a body, so that the collector keeps it for another grace period."""
     with contextlib.suppress(FileNotFoundError):
         os.utime(file_path(sha256))
-    s3_bodies.renew(sha256)
+    s3_bodies.reset_age(sha256)
 
 
 def _ensure_directory(directory: Path) -> None:
@@ -290,7 +290,7 @@ def _ensure_directory(directory: Path) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class HeldBody:
+class LocalBody:
     """A body that can be read from here; `read` it or `close` it.
 
     With neither `file` nor `inline`, it is at the node's S3 endpoint.
@@ -319,7 +319,7 @@ class HeldBody:
             self.file.close()
 
 
-def open_held(sha256: str) -> HeldBody | None:
+def open_local(sha256: str) -> LocalBody | None:
     """Open a body, or return None when this node has none of that name.
 
     Raises:
@@ -327,23 +327,23 @@ def open_held(sha256: str) -> HeldBody | None:
     """
     file = open_file(sha256)
     if file is not None:
-        return HeldBody(sha256, os.fstat(file.fileno()).st_size, file=file)
+        return LocalBody(sha256, os.fstat(file.fileno()).st_size, file=file)
     inline = rows.read_inline(sha256)
     if inline is not None:
-        return HeldBody(sha256, len(inline), inline=inline)
+        return LocalBody(sha256, len(inline), inline=inline)
     size_bytes = s3_bodies.size_of(sha256)
-    return None if size_bytes is None else HeldBody(sha256, size_bytes)
+    return None if size_bytes is None else LocalBody(sha256, size_bytes)
 
 
 def received_bytes(sha256: str) -> int:
     """Return how much of a body is here, 0 when nothing is."""
     try:
-        return _path(sha256).stat().st_size
+        return _partial_path(sha256).stat().st_size
     except FileNotFoundError:
         return 0
 
 
-def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
+def resume_receive(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
     """Replace all after byte `start` of a partial body by `chunks`, and move it into place.
 
     If `chunks` raises an error, the bytes so far are kept for the next attempt.
@@ -358,7 +358,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         StorageFull: The disk is full or fails.
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; what has come is kept.
     """
-    path = _path(sha256)
+    path = _partial_path(sha256)
     try:
         path.touch()
         with path.open("r+b", buffering=0) as file:
@@ -369,9 +369,9 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
                     f"Only {found_bytes} bytes of the body are here. Resume from that offset."
                 )
             file.truncate(start)
-            if not disk_reserve.has_room():
-                raise disk_reserve.no_room()
-            if _write(file, chunks) != sha256:
+            if not disk_reserve.has_free_space():
+                raise disk_reserve.disk_full_error()
+            if _append_and_hash(file, chunks) != sha256:
                 path.unlink(missing_ok=True)
                 raise BodyMismatch
             os.fsync(file.fileno())
@@ -387,7 +387,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         raise StorageFull.because("The body cannot be written", error) from error
 
 
-def _path(sha256: str) -> Path:
+def _partial_path(sha256: str) -> Path:
     return incoming_directory() / f"part-{sha256}"
 
 
@@ -401,9 +401,9 @@ def _lock(file: IO[bytes], path: Path) -> None:
         raise BodyBusy
 
 
-def _write(file: IO[bytes], chunks: Iterable[bytes]) -> str:
+def _append_and_hash(file: IO[bytes], chunks: Iterable[bytes]) -> str:
     """Append chunks to a file and store its block checksums; return the hash of all of it."""
-    hasher, summing = hashlib.sha256(), Summing()
+    hasher, summing = hashlib.sha256(), BlockHasher()
     while chunk := file.read(READ_BYTES):
         hasher.update(chunk)
         summing.update(chunk)
@@ -411,5 +411,5 @@ def _write(file: IO[bytes], chunks: Iterable[bytes]) -> str:
         hasher.update(chunk)
         summing.update(chunk)
         _write_all(file, chunk)
-    file_sums.keep_sums(file, summing.result())
+    file_sums.store_sums(file, summing.result())
     return hasher.hexdigest()

@@ -70,14 +70,14 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
         return False
     if not is_old or is_in_upload(sha256):
         with suppress(FileNotFoundError):
-            unused_bodies.put_back(trash)
+            unused_bodies.restore_from_trash(trash)
         return False
     # The collector may have put it back in between: then it is simply still there.
     trash.unlink(missing_ok=True)
     return not blobs.file_path(sha256).exists()
 
 
-def read_file(sha256: str) -> CheckResult | None:
+def verify_file(sha256: str) -> CheckResult | None:
     """Check a large body against its hash; None if this node does not have it."""
     try:
         file = blobs.file_path(sha256).open("rb", buffering=0)
@@ -92,7 +92,7 @@ def read_file(sha256: str) -> CheckResult | None:
         return _verify(iter(partial(file.read, file_sums.READ_BYTES), b""), sha256, inode)
 
 
-def read_inline(sha256: str) -> CheckResult | None:
+def verify_inline(sha256: str) -> CheckResult | None:
     """Check a small body against its hash; None if the database does not have it."""
     data = rows.read_inline_unchecked(sha256)
     return None if data is None else _verify([data], sha256, inode=0)

@@ -18,7 +18,7 @@ from rs3gw.storage.models import (
     ObjectState,
     ObjectVersion,
 )
-from rs3gw.storage.versions import merge_entry, take_out
+from rs3gw.storage.versions import merge_entry, remove_rows
 
 MOVE_ROWS = 500
 
@@ -46,7 +46,7 @@ def insert_bucket(
     )
 
 
-def bucket_histories(bucket: Bucket) -> Iterator[VectorClock]:
+def version_clocks(bucket: Bucket) -> Iterator[VectorClock]:
     """Yield the history of each value in a bucket, tombstones too: its context and its dot."""
     versions = ObjectVersion.objects.filter(bucket=bucket).values_list("actor", "seq", "context")
     for actor, seq, context in versions.iterator():
@@ -59,16 +59,16 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
     Needed when two nodes have created the same bucket at the same time.
     """
     MultipartUpload.objects.filter(bucket=source).update(bucket=target)
-    moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered(but))
+    moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered_by_clock(but))
     if not moving.exists():
         return
-    stays = ObjectVersion.objects.filter(_covered(but), bucket=source).exists()
+    stays = ObjectVersion.objects.filter(_covered_by_clock(but), bucket=source).exists()
     if not stays and not ObjectVersion.objects.filter(bucket=target).exists():
-        moving.update(**rows.moved(source.pk, target.pk))
+        moving.update(**rows.bucket_move_fields(source.pk, target.pk))
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
         return
     # Merging the values finds the unsettled conflicts again.
-    conflicts.drop_of(source, only_standing=True)
+    conflicts.delete_bucket_records(source, only_standing=True)
     ConflictRecord.objects.filter(bucket=source).update(bucket=target)
     while True:
         ids = list(moving.order_by("pk").values_list("pk", flat=True)[:MOVE_ROWS])
@@ -80,13 +80,13 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
             return
 
 
-def shows_unseen(bucket: Bucket, seen: VectorClock) -> bool:
+def has_unseen_objects(bucket: Bucket, seen: VectorClock) -> bool:
     """Return whether a bucket holds an object that `seen` does not cover."""
     live = ObjectVersion.objects.filter(bucket=bucket, state=ObjectState.LIVE)
-    return live.exclude(_covered(seen)).exists()
+    return live.exclude(_covered_by_clock(seen)).exists()
 
 
-def _covered(seen: VectorClock) -> Q:
+def _covered_by_clock(seen: VectorClock) -> Q:
     covered = Q(pk__in=[])
     for actor, seq in seen.items():
         covered |= Q(actor=actor, seq__lte=seq)
@@ -95,9 +95,9 @@ def _covered(seen: VectorClock) -> Q:
 
 def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
     """Remove the versions that the deletes of a bucket had seen."""
-    covered = ObjectVersion.objects.filter(_covered(seen), bucket=bucket)
+    covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
     ids_by_key: dict[str, set[int]] = {}
     for row_id, key in covered.values_list("pk", "key"):
         ids_by_key.setdefault(key, set()).add(row_id)
     for key, row_ids in ids_by_key.items():
-        take_out(bucket.pk, key, row_ids)
+        remove_rows(bucket.pk, key, row_ids)

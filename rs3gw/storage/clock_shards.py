@@ -29,7 +29,7 @@ def init_clock() -> None:
             )
         stored = ClockShard.objects.get(shard=0).actor
     shard_count.cache_clear()
-    if stored != actor and _completes_renewal(stored):
+    if stored != actor and _finish_actor_renewal(stored):
         return
     if stored != actor:
         raise identity.IdentityError(
@@ -38,7 +38,7 @@ def init_clock() -> None:
         )
 
 
-def _completes_renewal(stored: int) -> bool:
+def _finish_actor_renewal(stored: int) -> bool:
     """Adopt the writer id that the database took before a crash; return whether there was one."""
     proposed = identity.proposed()
     if proposed is None or proposed.actor != stored:

@@ -22,7 +22,7 @@ from rs3gw.storage.errors import NotSynced, StorageBusy
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
-Then = Callable[[], None] | None
+AfterCommit = Callable[[], None] | None
 GROUP_MAX = 256
 QUEUE_MAX = 4096
 COMMIT_TIMEOUT_SECONDS = 60.0
@@ -35,7 +35,7 @@ class _Job:
 
     __slots__ = ("change", "context", "done", "error", "result", "then")
 
-    def __init__(self, change: Callable[[], Any], then: Then = None) -> None:
+    def __init__(self, change: Callable[[], Any], then: AfterCommit = None) -> None:
         self.change = change
         self.then = then
         self.context = copy_context()
@@ -48,10 +48,10 @@ class _Job:
 _waiting: queue.SimpleQueue[_Job] = queue.SimpleQueue()
 _unsynced: queue.SimpleQueue[tuple[WalSync, int, list[_Job]]] = queue.SimpleQueue()
 # The first thread that takes it starts the two threads.
-_has_threads = threading.Lock()
+_threads_started = threading.Lock()
 
 
-def run(change: Callable[[], T], *, then: Then = None) -> T:
+def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
     """Run `change` in a transaction and return its result once it is durable.
 
     Args:
@@ -65,7 +65,9 @@ def run(change: Callable[[], T], *, then: Then = None) -> T:
     """
     database: Any = own_connection()
     if database.in_atomic_block or database.vendor != "sqlite":
-        result = _run_alone(change, tries_max=1 if database.in_atomic_block else DEADLOCK_TRIES_MAX)
+        result = _run_in_own_transaction(
+            change, tries_max=1 if database.in_atomic_block else DEADLOCK_TRIES_MAX
+        )
         if then is not None:
             then()
         return result
@@ -82,7 +84,7 @@ def run(change: Callable[[], T], *, then: Then = None) -> T:
     return result
 
 
-def run_soon(change: Callable[[], Any]) -> bool:
+def run_in_background(change: Callable[[], Any]) -> bool:
     """Like `run`, for a small change that nobody waits for; return False if too many wait."""
     database = own_connection()
     if database.vendor == "sqlite" and not database.in_atomic_block:
@@ -92,7 +94,7 @@ def run_soon(change: Callable[[], Any]) -> bool:
 
 
 def _enqueue(job: _Job) -> bool:
-    if _has_threads.acquire(blocking=False):
+    if _threads_started.acquire(blocking=False):
         threading.Thread(target=_commit_forever, name="commit", daemon=True).start()
         threading.Thread(target=_sync_forever, name="sync", daemon=True).start()
     if _waiting.qsize() + _unsynced.qsize() >= QUEUE_MAX:
@@ -168,7 +170,7 @@ def _fail(group: list[_Job], error: Exception) -> None:
         job.done.release()
 
 
-def _run_alone(change: Callable[[], T], *, tries_max: int) -> T:
+def _run_in_own_transaction(change: Callable[[], T], *, tries_max: int) -> T:
     for attempt in range(tries_max):
         try:
             with transaction.atomic():

@@ -22,8 +22,8 @@ from rs3gw.storage import rows
 from rs3gw.storage.core.conflict_preferences import Candidate
 from rs3gw.storage.core.conflict_winner import Decision, Resolver, Strategy, decide
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.resolver_check import problem_of
-from rs3gw.storage.core.siblings import Pick, Sibling, winner
+from rs3gw.storage.core.resolver_check import find_resolver_defect
+from rs3gw.storage.core.siblings import PickWinner, Sibling, winner
 
 logger = logging.getLogger(__name__)
 STEPS_MAX = 50_000
@@ -41,7 +41,7 @@ class TooManySteps(BaseException):
 
 
 @dataclass(frozen=True, slots=True)
-class Registered:
+class RegisteredResolver:
     """A function that `RS3GW_CONFLICT_RESOLVERS` names.
 
     Attributes:
@@ -54,36 +54,36 @@ class Registered:
     problem: str
 
 
-def registered() -> Mapping[str, Registered]:
+def registered_resolvers() -> Mapping[str, RegisteredResolver]:
     """Return the functions that the setting names, by path, the refused ones too."""
     return _load(tuple(settings.RS3GW_CONFLICT_RESOLVERS))
 
 
 @lru_cache(maxsize=4)
-def _load(paths: tuple[str, ...]) -> Mapping[str, Registered]:
+def _load(paths: tuple[str, ...]) -> Mapping[str, RegisteredResolver]:
     return {path: _register(path) for path in paths}
 
 
-def _register(path: str) -> Registered:
+def _register(path: str) -> RegisteredResolver:
     try:
         function = import_string(path)
     except ImportError as error:
         logger.error("the resolver %s cannot be imported: %s", path, error)  # noqa: TRY400
-        return Registered(lambda _: None, "", f"it cannot be imported: {error}")
-    resolve = _limited(function)
-    problem = problem_of(resolve, random.Random(0))
+        return RegisteredResolver(lambda _: None, "", f"it cannot be imported: {error}")
+    resolve = _with_step_limit(function)
+    problem = find_resolver_defect(resolve, random.Random(0))
     if problem:
         logger.error("the resolver %s is refused: %s", path, problem)
-    return Registered(resolve, str(getattr(function, "version", "1")), problem)
+    return RegisteredResolver(resolve, str(getattr(function, "version", "1")), problem)
 
 
-def find(path: str, version: str) -> Resolver:
+def find_resolver(path: str, version: str) -> Resolver:
     """Return a usable resolver.
 
     Raises:
         UnknownResolver: This node has none of that path and version; the message says why.
     """
-    known = registered().get(path)
+    known = registered_resolvers().get(path)
     if known is None:
         raise UnknownResolver(
             f"This node has no resolver {path}. Add it to RS3GW_CONFLICT_RESOLVERS on every node."
@@ -97,7 +97,7 @@ def find(path: str, version: str) -> Resolver:
     return known.resolve
 
 
-def checked(strategy: Strategy) -> Strategy:
+def validate_strategy(strategy: Strategy) -> Strategy:
     """Return a strategy with the version of its function on this node, if it has one.
 
     Raises:
@@ -105,13 +105,13 @@ def checked(strategy: Strategy) -> Strategy:
     """
     if not strategy.is_function():
         return strategy
-    known = registered().get(strategy.resolver)
+    known = registered_resolvers().get(strategy.resolver)
     version = strategy.version or (known.version if known else "")
-    find(strategy.resolver, version)
+    find_resolver(strategy.resolver, version)
     return replace(strategy, version=version)
 
 
-def _limited(function: Resolver) -> Resolver:
+def _with_step_limit(function: Resolver) -> Resolver:
     """Return a function that fails when the given one takes more than `STEPS_MAX` steps."""
 
     def limited(candidates: Sequence[Candidate]) -> int | None:
@@ -142,17 +142,17 @@ def strategy_text(bucket_id: int) -> str:
     return "" if row is None else str(row[0])
 
 
-def picker(bucket_id: int) -> Pick:
+def winner_picker(bucket_id: int) -> PickWinner:
     """Return the function that chooses among concurrent values; it reads only when called."""
-    return lambda siblings: decision(strategy_text(bucket_id), siblings).winner
+    return lambda siblings: apply_strategy(strategy_text(bucket_id), siblings).winner
 
 
-def decision(text: str, siblings: Sequence[Sibling]) -> Decision:
+def apply_strategy(text: str, siblings: Sequence[Sibling]) -> Decision:
     """Apply a strategy to values that are in the index, or about to be stored."""
-    return decide(text, siblings, _describe, find)
+    return decide(text, siblings, _candidates, find_resolver)
 
 
-def _describe(siblings: Sequence[Sibling]) -> list[Candidate]:
+def _candidates(siblings: Sequence[Sibling]) -> list[Candidate]:
     stored = [s.row_id for s in siblings if s.row_id]
     entries = {entry.row_id: entry.as_written() for entry in rows.read_entries(stored)}
     return [
@@ -185,5 +185,5 @@ def candidate_of(entry: Entry) -> Candidate:
 def winning_row(bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the id of the winning row of a version; None if there is no such version."""
     siblings = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
-    best = winner(siblings, picker(bucket_id))
+    best = winner(siblings, winner_picker(bucket_id))
     return None if best is None else best.row_id

@@ -17,9 +17,9 @@ from django.db.models import F
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflict_strategies, rows
-from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json, identity_of
+from rs3gw.storage.core.conflict_ids import conflict_id, entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import ConflictResolution, parse_strategy
-from rs3gw.storage.core.objects import Entry, Settlement
+from rs3gw.storage.core.objects import Entry, ResolvedConflict
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.models import (
     Bucket,
@@ -55,37 +55,39 @@ class KeyChange:
 def update_records(move: KeyChange) -> None:
     """Update the conflict records of a key after its values have changed."""
     old_identity, new_identity = (
-        identity_of(move.key, [s.stamp for s in values]) if values else ""
+        conflict_id(move.key, [s.stamp for s in values]) if values else ""
         for values in (move.before, move.after)
     )
     if move.write is not None and move.write.settles is not None:
-        settle(move.write, move.write.settles, move.gone)
+        record_resolution(move.write, move.write.settles, move.gone)
     if old_identity == new_identity:
         return
     former = ConflictRecord.objects.filter(identity=old_identity, is_standing=True).first()
     if move.after:
-        _open(new_identity, move, former)
+        _open_record(new_identity, move, former)
     if former is None:
         return
     if move.after or move.write is not None:
-        _count(former.strategy, resolved=not move.after and former.state == ConflictState.OPEN)
-        drop([former])
+        _increment_counters(
+            former.strategy, resolved=not move.after and former.state == ConflictState.OPEN
+        )
+        delete_records([former])
     else:
-        _close(former, clock.utcnow())
+        _close_record(former, clock.utcnow())
 
 
-def _open(identity: str, move: KeyChange, former: ConflictRecord | None) -> None:
+def _open_record(identity: str, move: KeyChange, former: ConflictRecord | None) -> None:
     if ConflictRecord.objects.filter(identity=identity).exists():
         return
     record = ConflictRecord(identity=identity, bucket_id=move.bucket_id, key=move.key)
     stamps = [s.stamp for s in move.after]
-    record.detected_at = _time_of(stamps)
+    record.detected_at = _latest_write_time(stamps)
     _apply_strategy(record, conflict_strategies.strategy_text(move.bucket_id), move.after)
     record.save()
     _add_values(record, stamps, _entries(move.after))
     # A conflict that gains a value is not counted again.
     was_waiting = former is None or former.state == ConflictState.OPEN
-    _count(
+    _increment_counters(
         record.strategy,
         detected=former is None,
         resolved=was_waiting and record.state == ConflictState.AUTO,
@@ -95,7 +97,7 @@ def _open(identity: str, move: KeyChange, former: ConflictRecord | None) -> None
 
 def _apply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
     """Record which value the bucket's strategy chooses."""
-    decision = conflict_strategies.decision(rule, siblings)
+    decision = conflict_strategies.apply_strategy(rule, siblings)
     stamp = decision.winner.stamp
     record.rule, record.strategy = rule, _strategy_kind(rule)
     record.winner_actor, record.winner_seq = stamp.actor, stamp.seq
@@ -140,26 +142,28 @@ def _holder(record: ConflictRecord) -> str:
     return f"conflict:{record.identity}"
 
 
-def settle(write: Entry, settlement: Settlement, gone: Sequence[Entry] = ()) -> None:
+def record_resolution(
+    write: Entry, settlement: ResolvedConflict, gone: Sequence[Entry] = ()
+) -> None:
     """Record that a write settled a conflict, even one that this node did not know.
 
     If two writes settle it, the record names the author of the later one.
     """
-    identity = identity_of(write.key, settlement.writes)
+    identity = conflict_id(write.key, settlement.writes)
     written_at = clock.from_ms(hlc.physical_ms(write.hlc))
     record = ConflictRecord.objects.filter(identity=identity).first()
     if record is None and written_at < _retention_cutoff():
         return
     if record is None:
-        record = _create_settled(identity, write, settlement.writes, gone)
+        record = _create_resolved_record(identity, write, settlement.writes, gone)
     order = [write.hlc, write.actor, write.seq]
     if record.settled_order and record.settled_order > order:
         return
     record.settled_order, record.settled_by = order, settlement.by
-    _close(record, written_at, is_by_person=bool(settlement.by))
+    _close_record(record, written_at, is_by_person=bool(settlement.by))
 
 
-def _create_settled(
+def _create_resolved_record(
     identity: str, write: Entry, stamps: Sequence[Stamp], gone: Sequence[Entry]
 ) -> ConflictRecord:
     rule = conflict_strategies.strategy_text(write.bucket_id)
@@ -170,10 +174,10 @@ def _create_settled(
         state=ConflictState.AUTO,
         rule=rule,
         strategy=_strategy_kind(rule),
-        detected_at=_time_of(stamps),
+        detected_at=_latest_write_time(stamps),
     )
     _add_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
-    _count(record.strategy, detected=True, resolved=True)
+    _increment_counters(record.strategy, detected=True, resolved=True)
     return record
 
 
@@ -187,14 +191,16 @@ def _entries_of_other_records(stamps: Iterable[Stamp]) -> Iterable[Entry]:
             yield entry
 
 
-def _close(record: ConflictRecord, at: datetime, *, is_by_person: bool = False) -> None:
-    _count(record.strategy, resolved=record.is_standing and record.state == ConflictState.OPEN)
+def _close_record(record: ConflictRecord, at: datetime, *, is_by_person: bool = False) -> None:
+    _increment_counters(
+        record.strategy, resolved=record.is_standing and record.state == ConflictState.OPEN
+    )
     record.is_standing, record.settled_at = False, at
     record.state = ConflictState.RESOLVED if is_by_person else ConflictState.AUTO
     record.save()
 
 
-def complete(entry: Entry) -> None:
+def add_late_value(entry: Entry) -> None:
     """Add a value that comes after the write that settled its conflict."""
     waiting = ConflictValue.objects.filter(actor=entry.actor, seq=entry.seq, entry__isnull=True)
     for value in waiting.select_related("record"):
@@ -217,40 +223,40 @@ def reapply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibli
     _apply_strategy(record, rule, siblings)
     record.save()
     is_settled = was_open and record.state == ConflictState.AUTO
-    _count(record.strategy, resolved=is_settled, error=bool(record.error))
+    _increment_counters(record.strategy, resolved=is_settled, error=bool(record.error))
 
 
 def _retention_cutoff() -> datetime:
     return clock.utcnow() - timedelta(seconds=settings.RS3GW_CONFLICT_RETENTION_SECONDS)
 
 
-def expire() -> int:
+def delete_expired() -> int:
     """Delete old settled conflicts and their losing values; return how many."""
     old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_retention_cutoff())
-    return drop(list(old.order_by("settled_at")[:BATCH_ROWS]))
+    return delete_records(list(old.order_by("settled_at")[:BATCH_ROWS]))
 
 
-def drop(records: Sequence[ConflictRecord]) -> int:
+def delete_records(records: Sequence[ConflictRecord]) -> int:
     """Delete records, and release the bodies that they keep."""
     KeptBody.objects.filter(holder__in=[_holder(record) for record in records]).delete()
     ConflictRecord.objects.filter(pk__in=[record.pk for record in records]).delete()
     return len(records)
 
 
-def drop_of(bucket: Bucket, *, only_standing: bool = False) -> None:
+def delete_bucket_records(bucket: Bucket, *, only_standing: bool = False) -> None:
     """Delete the conflict records of a bucket."""
     records = ConflictRecord.objects.filter(bucket=bucket)
     if only_standing:
         records = records.filter(is_standing=True)
     while batch := list(records[:BATCH_ROWS]):
-        drop(batch)
+        delete_records(batch)
 
 
-def _time_of(stamps: Iterable[Stamp]) -> datetime:
+def _latest_write_time(stamps: Iterable[Stamp]) -> datetime:
     return clock.from_ms(max(hlc.physical_ms(stamp.hlc) for stamp in stamps))
 
 
-def _count(
+def _increment_counters(
     strategy: str, *, detected: bool = False, resolved: bool = False, error: bool = False
 ) -> None:
     if detected or resolved or error:

@@ -12,37 +12,37 @@ from django.db.migrations.recorder import MigrationRecorder
 from rs3gw.common import process_state
 
 logger = logging.getLogger(__name__)
-NOTED_MAX = 1000
+REPORTED_MAX = 1000
 OVERLAP_SECONDS = 3600.0
 _FIRST, _OWN = "0001_initial", "0010_rows_know_themselves"
-_noted: set[int] = process_state.resettable(set())
+_reported: set[int] = process_state.resettable(set())
 _logged: set[int] = process_state.resettable(set())
 _lock = threading.Lock()
 
 
-def note(row_id: int) -> None:
+def report(row_id: int) -> None:
     """Remember a damaged row, and log it once."""
     with _lock:
-        if len(_noted) < NOTED_MAX:
-            _noted.add(row_id)
-        is_new = row_id not in _logged and len(_logged) < NOTED_MAX
+        if len(_reported) < REPORTED_MAX:
+            _reported.add(row_id)
+        is_new = row_id not in _logged and len(_logged) < REPORTED_MAX
         if is_new:
             _logged.add(row_id)
     if is_new:
         logger.error("row %s of the index is damaged: its checksums do not match", row_id)
 
 
-def take_noted() -> set[int]:
+def pop_reported() -> set[int]:
     """Return the rows that were noted since the last call."""
     with _lock:
-        found = set(_noted)
-        _noted.clear()
+        found = set(_reported)
+        _reported.clear()
     return found
 
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def sums_begin_at() -> float:
+def checksums_start_time() -> float:
     """Return from when on rows get sums, in seconds since 1970.
 
     After an upgrade, a process of the former release may go on for a moment. It changes rows but

@@ -10,26 +10,26 @@ from django.db import connection
 from rs3gw.common import database, process_state
 
 RESERVE_BYTES = 256 * 2**20
-RESERVE_SHARE = 0.05
+RESERVE_FRACTION = 0.05
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 
 
-def no_room() -> OSError:
+def disk_full_error() -> OSError:
     return OSError(errno.ENOSPC, "the disk of this node is full")
 
 
-def has_room(reserves: float = 1, *, more_bytes: int = 0) -> bool:
+def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     """Return whether the disk has so many times its reserve free."""
     disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_SHARE * disk.total)
+    return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_FRACTION * disk.total)
 
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def has_room_in_database(_moment: int) -> bool:
+def has_database_space(_moment: int) -> bool:
     """Return whether small objects fit; the answer is kept while `_moment` stays the same."""
-    if has_room() or connection.vendor != "sqlite":
+    if has_free_space() or connection.vendor != "sqlite":
         return True
     # SQLite's file does not shrink, but the pages of deleted objects are used again.
     row = database.fetch_one(_UNUSED, ())
-    return has_room(more_bytes=int(row[0]) if row else 0)
+    return has_free_space(more_bytes=int(row[0]) if row else 0)

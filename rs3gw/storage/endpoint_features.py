@@ -17,16 +17,16 @@ def read(endpoint: str) -> Capabilities:
     return Capabilities() if row is None else row.capabilities()
 
 
-def note_opaque_tags(endpoint: str, bucket: str) -> Capabilities:
+def record_opaque_etags(endpoint: str, bucket: str) -> Capabilities:
     """Record that a bucket's entity tags are not MD5 hashes; return all capabilities."""
     known = read(endpoint)
     if bucket in known.opaque_tag_buckets:
         return known
     buckets = (*known.opaque_tag_buckets, bucket)
-    return learn(endpoint, opaque_tag_buckets=buckets[-OPAQUE_BUCKETS_MAX:])
+    return update_capabilities(endpoint, opaque_tag_buckets=buckets[-OPAQUE_BUCKETS_MAX:])
 
 
-def learn(endpoint: str, **changes: Any) -> Capabilities:
+def update_capabilities(endpoint: str, **changes: Any) -> Capabilities:
     """Record some capabilities of an endpoint, and return all of them."""
     now = clock.utcnow()
     with transaction.atomic():

@@ -117,7 +117,7 @@ class BodyStoreRefused(BodyStoreDown):
     """This node may not use the S3 endpoint, or the configured prefix."""
 
 
-class BodyDiffers(BodyStoreDown):
+class StoredBodyMismatch(BodyStoreDown):
     """The S3 endpoint stored other bytes than it was sent."""
 
 
@@ -149,7 +149,7 @@ class BodyLost(BodyMissing):
     )
 
 
-class NodesMissing(StorageError):
+class NodesUnreachable(StorageError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
@@ -157,7 +157,7 @@ class NodesMissing(StorageError):
     )
 
 
-class BodyBroken(StorageError):
+class BodyUndecryptable(StorageError):
     """An encrypted body cannot be decrypted."""
 
     code = "InternalError"
@@ -178,7 +178,7 @@ class EntryDamaged(StorageError):
         self.row_id = row_id
 
 
-class BodySealed(StorageError):
+class EncryptionKeyRequired(StorageError):
     """The request lacks the key that an object is encrypted with."""
 
     code = "InvalidRequest"
@@ -188,7 +188,7 @@ class BodySealed(StorageError):
     )
 
 
-class HistoryKept(StorageError):
+class ProtectedByHistory(StorageError):
     code = "AccessDenied"
     default_message = (
         "The bucket's history protects this version. Delete the object without a version id, or "

@@ -13,14 +13,14 @@ from collections.abc import Iterator
 from typing import IO, NamedTuple, TypeVar
 
 from rs3gw.common import clock, process_state
-from rs3gw.storage.core.block_sums import BlockSums, Summing, crc, unpack
+from rs3gw.storage.core.block_sums import BlockHasher, BlockSums, crc, unpack
 
 ATTRIBUTE = "user.rs3gw.sums"
 READ_BYTES = 512 * 1024
 STEP_BYTES = 4 * 2**20
 # Blocks that were just checked come from the page cache, so they need no second check.
 FRESH_SECONDS = 60.0
-REMEMBERED_MAX = 4096
+CACHE_ENTRIES_MAX = 4096
 T = TypeVar("T")
 
 
@@ -35,13 +35,13 @@ _checked_at: dict[tuple[object, ...], float] = process_state.resettable({})
 _sums_in_memory: dict[tuple[object, ...], BlockSums] = process_state.resettable({})
 
 
-def keep_sums(file: IO[bytes], sums: BlockSums) -> None:
+def store_sums(file: IO[bytes], sums: BlockSums) -> None:
     """Store the block checksums of a file, if its file system has extended attributes."""
     with contextlib.suppress(OSError):
         os.setxattr(file.fileno(), ATTRIBUTE, sums.pack())
 
 
-def check(file: IO[bytes], sha256: str, start: int, length: int) -> None:
+def verify_range(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     """Check the blocks that hold `length` bytes, at least one, from `start` of a body.
 
     Raises:
@@ -55,28 +55,28 @@ def check(file: IO[bytes], sha256: str, start: int, length: int) -> None:
         if checked_at is not None and clock.monotonic() - checked_at < FRESH_SECONDS:
             return
         if _blocks_match(file, sums, blocks):
-            _remember(_checked_at, (*state, blocks), clock.monotonic())
+            _put_in_cache(_checked_at, (*state, blocks), clock.monotonic())
             return
     # The checksums are missing, or may be damaged themselves.
     sums = _verify_whole(file, sha256)
-    keep_sums(file, sums)
+    store_sums(file, sums)
     # Writing the attribute changes the file's state.
     state = _state_of(file, sha256)
-    _remember(_sums_in_memory, state, sums)
-    _remember(_checked_at, (*state, sums.blocks(start, length)), clock.monotonic())
+    _put_in_cache(_sums_in_memory, state, sums)
+    _put_in_cache(_checked_at, (*state, sums.blocks(start, length)), clock.monotonic())
 
 
 def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterator[bytes]:
     """Yield `length` bytes from `start` of a body's file, and close it at the end.
 
     Raises:
-        OSError: As for `check`; all earlier chunks were intact.
+        OSError: As for `verify_range`; all earlier chunks were intact.
     """
     with file:
         while length > 0:
             # Send the first blocks before the last ones are checked.
             step = min(length, STEP_BYTES - start % STEP_BYTES)
-            check(file, sha256, start, step)
+            verify_range(file, sha256, start, step)
             length -= step
             while step > 0:
                 chunk = os.pread(file.fileno(), min(READ_BYTES, step), start)
@@ -86,7 +86,7 @@ def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterato
                 yield chunk
 
 
-class _State(NamedTuple):
+class _FileState(NamedTuple):
     """Identifies a file and its last change."""
 
     sha256: str
@@ -96,12 +96,12 @@ class _State(NamedTuple):
     size_bytes: int
 
 
-def _state_of(file: IO[bytes], sha256: str) -> _State:
+def _state_of(file: IO[bytes], sha256: str) -> _FileState:
     status = os.fstat(file.fileno())
-    return _State(sha256, status.st_dev, status.st_ino, status.st_ctime_ns, status.st_size)
+    return _FileState(sha256, status.st_dev, status.st_ino, status.st_ctime_ns, status.st_size)
 
 
-def _sums_of(file: IO[bytes], state: _State) -> BlockSums | None:
+def _sums_of(file: IO[bytes], state: _FileState) -> BlockSums | None:
     try:
         data = os.getxattr(file.fileno(), ATTRIBUTE)
     except OSError:
@@ -137,7 +137,7 @@ def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
     Raises:
         OSError: The hash does not match.
     """
-    digest, summing = hashlib.sha256(), Summing()
+    digest, summing = hashlib.sha256(), BlockHasher()
     for piece in _pieces(file, 0, os.fstat(file.fileno()).st_size):
         digest.update(piece)
         summing.update(piece)
@@ -146,7 +146,7 @@ def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
     return summing.result()
 
 
-def _remember(memory: dict[tuple[object, ...], T], name: tuple[object, ...], value: T) -> None:
-    if len(memory) >= REMEMBERED_MAX:
+def _put_in_cache(memory: dict[tuple[object, ...], T], name: tuple[object, ...], value: T) -> None:
+    if len(memory) >= CACHE_ENTRIES_MAX:
         memory.clear()
     memory[name] = value

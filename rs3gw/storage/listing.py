@@ -53,10 +53,10 @@ _POSITION = (
 )
 # SQLite's driver gives up Python's global lock for each value that it reads. Threads that read
 # pages at the same time would switch thousands of times a page, so they take turns.
-_sqlite_turn = threading.Lock()
+_sqlite_read_lock = threading.Lock()
 
 
-class Listed(NamedTuple):
+class ListingRow(NamedTuple):
     """The columns that a listing needs; cheaper than an `Entry`.
 
     Attributes:
@@ -75,7 +75,7 @@ class Listed(NamedTuple):
     listed_sum: int | None
 
     @classmethod
-    def of(cls, entry: Entry) -> "Listed":
+    def of(cls, entry: Entry) -> "ListingRow":
         return cls(
             entry.key,
             entry.etag,
@@ -88,9 +88,9 @@ class Listed(NamedTuple):
         )
 
 
-# Faster than `Listed._make`, which is written in Python.
-_listed = cast(Callable[[database.Row], Listed], partial(tuple.__new__, Listed))
-E = TypeVar("E", Entry, Listed)
+# Faster than `ListingRow._make`, which is written in Python.
+_to_listing_row = cast(Callable[[database.Row], ListingRow], partial(tuple.__new__, ListingRow))
+E = TypeVar("E", Entry, ListingRow)
 
 
 @dataclass(slots=True)
@@ -125,7 +125,7 @@ class _Scan(Generic[E]):
         bounds: list[str] = [position] if end is None else [position, end]
         op = ">=" if is_inclusive else ">"
         statement = self.template.format(columns=self.columns, op=op, upper=upper)
-        with _sqlite_turn if database.own_connection().vendor == "sqlite" else nullcontext():
+        with _sqlite_read_lock if database.own_connection().vendor == "sqlite" else nullcontext():
             batch = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
         return self.convert(batch)
 
@@ -142,7 +142,7 @@ class _VersionScan(_Scan[Entry]):
     """Reads all versions of each key."""
 
     def shows(self, entry: Entry) -> bool:
-        return _is_shown(entry)
+        return _is_listed(entry)
 
     def rest_of_key(self, last: Entry, limit: int) -> list[Entry]:
         return _older_than(self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit)
@@ -169,7 +169,7 @@ def list_keys(
         return _list(_Scan(bucket.pk, prefix, _KEYS, _entries), delimiter, start_after, max_keys)
     page: Page[Entry] = Page(keys_max=max_keys)
     if max_keys:
-        _fill(page, _history_scan(bucket, prefix, as_of), delimiter, start_after)
+        _fill_page(page, _history_scan(bucket, prefix, as_of), delimiter, start_after)
     return page
 
 
@@ -189,16 +189,16 @@ def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
     )
 
 
-def list_lines(
+def list_key_rows(
     *, bucket: Bucket, prefix: str, delimiter: str, start_after: str, max_keys: int
-) -> Page[Listed]:
+) -> Page[ListingRow]:
     """Return the same page as `list_keys`, with only the columns that ListObjects needs."""
 
-    def lines(batch: list[database.Row]) -> list[Listed]:
-        rows.check_lines(bucket.pk, batch)
-        return list(map(_listed, batch))
+    def lines(batch: list[database.Row]) -> list[ListingRow]:
+        rows.verify_listing_rows(bucket.pk, batch)
+        return list(map(_to_listing_row, batch))
 
-    scan = _Scan(bucket.pk, prefix, _KEYS, lines, columns=", ".join(Listed._fields))
+    scan = _Scan(bucket.pk, prefix, _KEYS, lines, columns=", ".join(ListingRow._fields))
     return _list(scan, delimiter, start_after, max_keys)
 
 
@@ -209,7 +209,7 @@ def _entries(batch: list[database.Row]) -> list[Entry]:
 def _list(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) -> Page[E]:
     page: Page[E] = Page(keys_max=max_keys)
     if max_keys > 0 and delimiter:
-        _fill(page, scan, delimiter, start_after)
+        _fill_page(page, scan, delimiter, start_after)
     elif max_keys > 0:
         # Without groups, one query gives the whole page.
         position, is_inclusive = _first_position(scan.prefix, delimiter, start_after)
@@ -236,7 +236,7 @@ def list_versions(
         for entry in _older_versions(bucket, key_marker, version_marker, max_keys + 1):
             if not page.add_entry(entry.key, entry):
                 return page
-    _fill(page, _VersionScan(bucket.pk, prefix, _VERSIONS, _entries), delimiter, key_marker)
+    _fill_page(page, _VersionScan(bucket.pk, prefix, _VERSIONS, _entries), delimiter, key_marker)
     return page
 
 
@@ -265,10 +265,10 @@ def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> li
 def _older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
     older = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
-    return [entry for entry in map(rows.to_entry, older) if _is_shown(entry)]
+    return [entry for entry in map(rows.to_entry, older) if _is_listed(entry)]
 
 
-def _is_shown(entry: Entry) -> bool:
+def _is_listed(entry: Entry) -> bool:
     """Return False for a `null` version that lost against a concurrent write."""
     if entry.version_id != NULL_VERSION or entry.is_latest:
         return True
@@ -278,7 +278,7 @@ def _is_shown(entry: Entry) -> bool:
     )
 
 
-def _fill(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:
+def _fill_page(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:
     """Add entries and groups to a page until it is full or the scan ends."""
     prefix = scan.prefix
     position, is_inclusive = _first_position(prefix, delimiter, start_after)

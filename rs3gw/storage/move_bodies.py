@@ -38,7 +38,7 @@ def move_all() -> Iterator[int]:
         yield move(sha256)
 
 
-def move_some(seconds_max: float) -> None:
+def move_with_time_limit(seconds_max: float) -> None:
     """Move bodies for a while; if the endpoint does not answer, a later run continues."""
     ends_at = clock.monotonic() + seconds_max
     with suppress(BodyStoreDown):
@@ -54,13 +54,13 @@ def _send(sha256: str) -> int:
         return 0
     try:
         size_bytes = path.stat().st_size
-        if not s3_bodies.take(sha256, path):
+        if not s3_bodies.upload(sha256, path):
             return 0
         path.unlink()
     except FileNotFoundError:
         return 0
     except BodyStoreDown:
-        reading = body_upkeep.read_file(sha256)
+        reading = body_upkeep.verify_file(sha256)
         if reading is not None and reading.problem:
             # The file is damaged; the scrub repairs it.
             return 0

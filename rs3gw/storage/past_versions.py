@@ -9,7 +9,7 @@ from rs3gw.storage import conflict_strategies, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import latest
 from rs3gw.storage.core.version_at_time import History, needed_versions
-from rs3gw.storage.errors import HistoryKept, NoHistory
+from rs3gw.storage.errors import NoHistory, ProtectedByHistory
 from rs3gw.storage.models import Bucket
 
 
@@ -25,13 +25,13 @@ def entry_at(bucket: Bucket, key: str, moment: datetime) -> Entry | None:
     values = [
         s for s in rows.read_siblings(bucket.pk, key) if s.stamp.hlc <= until or s.is_tombstone
     ]
-    winner = latest(values, conflict_strategies.picker(bucket.pk))
+    winner = latest(values, conflict_strategies.winner_picker(bucket.pk))
     if winner is None or winner.is_delete():
         return None
     return next(iter(rows.read_entries([winner.row_id])), None)
 
 
-def oldest_kept(bucket: Bucket) -> datetime:
+def retention_start(bucket: Bucket) -> datetime:
     """Return the time up to which history reaches back now."""
     seconds = History.from_text(bucket.history).days * settings.RS3GW_LIFECYCLE_DAY_SECONDS
     return clock.utcnow() - timedelta(seconds=seconds)
@@ -40,24 +40,26 @@ def oldest_kept(bucket: Bucket) -> datetime:
 def complete_since(bucket: Bucket) -> datetime | None:
     """Return the time since which no version is missing; None if history is off."""
     history = History.from_text(bucket.history)
-    return max(clock.from_ms(history.since_ms), oldest_kept(bucket)) if history.days else None
+    return max(clock.from_ms(history.since_ms), retention_start(bucket)) if history.days else None
 
 
-def check_moment(bucket: Bucket, moment: datetime) -> None:
+def validate_point_in_time(bucket: Bucket, moment: datetime) -> None:
     """Refuse a time for which a bucket cannot be shown."""
     if not bucket.versioning:
         raise NoHistory(f"{bucket.name} keeps no versions. Turn on its history or versioning.")
     if moment > clock.utcnow():
         raise NoHistory(f"Choose a moment in the past. It is {clock.utcnow():%F %T} UTC now.")
-    if History.from_text(bucket.history).delete_older and moment < (oldest := oldest_kept(bucket)):
+    if History.from_text(bucket.history).delete_older and moment < (
+        oldest := retention_start(bucket)
+    ):
         raise NoHistory(
             f"The history of {bucket.name} begins at {oldest:%F %T} UTC. Choose a later time."
         )
 
 
-def needed_ids(bucket: Bucket, key: str) -> set[str]:
+def protected_version_ids(bucket: Bucket, key: str) -> set[str]:
     """Return the ids of a key's versions that `check_delete` protects."""
-    return needed_versions(rows.read_siblings(bucket.pk, key), last_hlc(oldest_kept(bucket)))
+    return needed_versions(rows.read_siblings(bucket.pk, key), last_hlc(retention_start(bucket)))
 
 
 def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
@@ -65,5 +67,5 @@ def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
     siblings = rows.read_siblings(bucket.pk, key)
     # An unknown version may be on its way here, and the delete would remove it on every node.
     is_known = any(one.version_id == version_id for one in siblings)
-    if not is_known or version_id in needed_versions(siblings, last_hlc(oldest_kept(bucket))):
-        raise HistoryKept
+    if not is_known or version_id in needed_versions(siblings, last_hlc(retention_start(bucket))):
+        raise ProtectedByHistory

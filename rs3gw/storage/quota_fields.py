@@ -56,7 +56,7 @@ class QuotaSerializer(serializers.Serializer[Any]):
     )
 
 
-def wanted_quota(row: HasQuota | None, fields: dict[str, Any]) -> Quota | None:
+def pop_quota(row: HasQuota | None, fields: dict[str, Any]) -> Quota | None:
     """Pop the quota fields from validated data; return the new quota, None if there are none.
 
     A missing field keeps the value of `row`, which is None for a new row.

@@ -29,7 +29,7 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
     """
     page = database.fetch_all(_PAGE, (after, PAGE_ROWS))
     without_sums = [int(row[0]) for row in page if None in row[24:]]
-    if without_sums and clock.now() >= damaged_rows.sums_begin_at():
+    if without_sums and clock.now() >= damaged_rows.checksums_start_time():
         commit.run(lambda: _add_sums(without_sums))
     damaged = [int(row[0]) for row in page if not row_sums.is_intact(row)]
     return (int(page[-1][0]) if page else 0), damaged
@@ -37,22 +37,22 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
 
 def _add_sums(row_ids: list[int]) -> None:
     changes = []
-    for row in _locked(row_ids):
+    for row in _lock_and_read(row_ids):
         if None in row[24:]:
-            normalized = row_sums.in_form(row)
-            values = [normalized[place] for place in row_sums.JSON_PLACES]
-            changes.append((*values, *row_sums.of_row(normalized), row[0]))
+            normalized = row_sums.normalize_json(row)
+            values = [normalized[place] for place in row_sums.JSON_COLUMN_INDEXES]
+            changes.append((*values, *row_sums.row_checksums(normalized), row[0]))
     with connection.cursor() as cursor:
         cursor.executemany(_SET_SUMS, changes)
 
 
-def _locked(row_ids: list[int]) -> list[database.Row]:
+def _lock_and_read(row_ids: list[int]) -> list[database.Row]:
     """Lock rows until the transaction ends, and return them."""
     list(ObjectVersion.objects.select_for_update().filter(pk__in=row_ids).values_list("pk"))
     return rows.read_rows(row_ids)
 
 
-def exchange_headers(row_id: int, text: str, renewed: str) -> bool:
+def compare_and_set_headers(row_id: int, text: str, renewed: str) -> bool:
     """Replace the JSON `text` of a version's headers by `renewed`, in the caller's transaction.
 
     Returns:
@@ -61,11 +61,11 @@ def exchange_headers(row_id: int, text: str, renewed: str) -> bool:
     Raises:
         EntryDamaged: The row does not match its checksums.
     """
-    locked = _locked([row_id])
+    locked = _lock_and_read([row_id])
     if not locked or locked[0][13] != text:
         return False
     [entry] = rows.read_entries([row_id])
     current = entry.headers
     headers = {**json.loads(renewed), "content_type": current.content_type}
-    rows.change_labels(row_id, ObjectHeaders.from_json(headers, current.metadata, current.tags))
+    rows.update_headers(row_id, ObjectHeaders.from_json(headers, current.metadata, current.tags))
     return True

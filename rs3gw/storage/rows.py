@@ -29,7 +29,7 @@ from rs3gw.common.database import (
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
-from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, ResolvedConflict
 from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
@@ -112,7 +112,7 @@ def dump(value: object) -> str:
     return "{}" if value == {} else _encode(value)
 
 
-def take_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
+def allocate_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
     """Count one local change; return its stamp and its position in the log.
 
     The row stays locked until the transaction ends, so numbers follow commit order.
@@ -124,7 +124,7 @@ def take_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
     return Stamp(actor, seq, stamp), position
 
 
-def take_position(shard: int) -> int:
+def allocate_position(shard: int) -> int:
     """Count one change of another node that this node passes on; return its log position."""
     row = _FORWARD.run((shard,), key=(shard,))
     assert row is not None, "init_node has not been run"
@@ -142,7 +142,7 @@ def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
 
 
 def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[Sibling] | None]:
-    """Like `take_stamp`, and return the values of a key too; None if its bucket has changed."""
+    """Like `allocate_stamp`, and return the values of a key too; None if its bucket has changed."""
     physical = hlc.pack(clock.now_ms())
     # Without RETURNING, for which SQLite builds a temporary table.
     execute(_TICK, (physical, physical, shard))
@@ -169,7 +169,7 @@ def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
         listed_sum, entry_sum = row[9:11]
         mark: bool | None = bool(is_latest)
         if listed_sum is not None and entry_sum is not None:
-            history = row_sums.of_history(key, (*row[1:7], placing))
+            history = row_sums.history_checksum(key, (*row[1:7], placing))
             if history != entry_sum >> 32 or bucket_id != listed_sum // row_sums.BUCKET_UNIT:
                 read_entries([row_id])
             if is_latest != listed_sum % 2:
@@ -186,10 +186,10 @@ def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
         )
         siblings.append(sibling)
         has_stand_ins |= placing >= STAND_IN
-    return _as_written(bucket_id, key, siblings) if has_stand_ins else siblings
+    return _with_original_stamps(bucket_id, key, siblings) if has_stand_ins else siblings
 
 
-def _as_written(bucket_id: int, key: str, siblings: Iterable[Sibling]) -> list[Sibling]:
+def _with_original_stamps(bucket_id: int, key: str, siblings: Iterable[Sibling]) -> list[Sibling]:
     """Give stand-ins the stamps of their originals, so that they compete as those would."""
     stand_ins = map(to_entry, fetch_all(_STAND_INS, (bucket_id, key)))
     originals = {entry.row_id: entry.as_written() for entry in stand_ins}
@@ -268,8 +268,8 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         "{}" if entry.settles is None else row_sums.dump(entry.settles.to_json()),
         entry.placing,
     )
-    has_sums = clock.now() >= damaged_rows.sums_begin_at()
-    sums = row_sums.of_row(values) if has_sums else (None, None)
+    has_sums = clock.now() >= damaged_rows.checksums_start_time()
+    sums = row_sums.row_checksums(values) if has_sums else (None, None)
     return (*values[1:], *sums, entry.last_modified)
 
 
@@ -288,9 +288,9 @@ def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -
             )
 
 
-def check_lines(bucket_id: int, lines: Sequence[Row]) -> None:
+def verify_listing_rows(bucket_id: int, lines: Sequence[Row]) -> None:
     """Check the rows of a listing against their checksums."""
-    for key in row_sums.suspects(bucket_id, lines):
+    for key in row_sums.mismatched_keys(bucket_id, lines):
         # Its JSON may only be formatted differently, so check the whole row.
         deque(map(to_entry, fetch_all(_OF_KEY, (bucket_id, key))), maxlen=0)
 
@@ -300,20 +300,20 @@ def set_latest(row_id: int, *, is_latest: bool) -> None:
     execute(_SET_LATEST, (is_latest, int(is_latest), row_id))
 
 
-def moved(source_id: int, target_id: int) -> dict[str, Any]:
+def bucket_move_fields(source_id: int, target_id: int) -> dict[str, Any]:
     """Return the fields of an update that moves rows to another bucket."""
     further = (target_id - source_id) * row_sums.BUCKET_UNIT
     return {"bucket": target_id, "listed_sum": F("listed_sum") + further}
 
 
-def change_labels(row_id: int, headers: ObjectHeaders) -> None:
+def update_headers(row_id: int, headers: ObjectHeaders) -> None:
     """Give a version other headers and tags."""
     [row] = read_rows([row_id])
     if not row_sums.is_intact(row):
         _raise_damaged(row_id)
     labels = headers.as_column, row_sums.dump(dict(headers.tags))
-    changed = row_sums.in_form([*row[:13], labels[0], row[14], labels[1], *row[16:]])
-    sums = (None, None) if None in row[24:] else row_sums.of_row(changed)
+    changed = row_sums.normalize_json([*row[:13], labels[0], row[14], labels[1], *row[16:]])
+    sums = (None, None) if None in row[24:] else row_sums.row_checksums(changed)
     execute(_CHANGE, (*labels, *sums, row_id))
 
 
@@ -325,7 +325,7 @@ def upsert_inline(sha256: str, data: bytes) -> None:
 def read_inline(sha256: str) -> bytes | None:
     """Return a small body, or None when this node has none of that hash, or a damaged one."""
     data = read_inline_unchecked(sha256)
-    return data if data is not None and is_whole(sha256, data) else None
+    return data if data is not None and matches_hash(sha256, data) else None
 
 
 def read_inline_unchecked(sha256: str) -> bytes | None:
@@ -337,10 +337,10 @@ def read_inline_unchecked(sha256: str) -> bytes | None:
 def read_inlines(names: Sequence[str]) -> dict[str, bytes]:
     """Return those of these small bodies, at most a few hundred, that this node has, by hash."""
     found = fetch_in("SELECT sha256, data FROM storage_inlinebody WHERE sha256 IN", (), names)
-    return {sha256: bytes(data) for sha256, data in found if is_whole(sha256, data)}
+    return {sha256: bytes(data) for sha256, data in found if matches_hash(sha256, data)}
 
 
-def is_whole(sha256: str, data: bytes) -> bool:
+def matches_hash(sha256: str, data: bytes) -> bool:
     """Return whether a small body matches its hash."""
     return hashlib.sha256(data).hexdigest() == sha256
 
@@ -374,7 +374,7 @@ def to_entry(row: Sequence[Any]) -> Entry:
         ),
         origin_node=row[19],
         origin_region=row[21],
-        settles=None if row[22] == "{}" else Settlement.from_json(json.loads(row[22])),
+        settles=None if row[22] == "{}" else ResolvedConflict.from_json(json.loads(row[22])),
         placing=row[23],
     )
 
@@ -387,5 +387,5 @@ def _headers(content_type: str, headers: str, metadata: str, tags: str) -> Objec
 
 
 def _raise_damaged(row_id: int) -> NoReturn:
-    damaged_rows.note(row_id)
+    damaged_rows.report(row_id)
     raise EntryDamaged(row_id)

@@ -25,7 +25,7 @@ from django.conf import settings
 from rs3gw.common import clock, confirmation, identity, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
-from rs3gw.storage.errors import BodyDiffers, BodyStoreRefused
+from rs3gw.storage.errors import BodyStoreRefused, StoredBodyMismatch
 
 if TYPE_CHECKING:
     from rs3gw.storage.s3_body_client import S3Endpoint
@@ -43,12 +43,12 @@ def endpoint() -> "S3Endpoint | None":
         BodyStoreRefused: It refuses this node, or another node has its bodies there.
     """
     config = settings.RS3GW_BODY_ENDPOINT
-    return None if config is None else _opened(config)
+    return None if config is None else _open_endpoint(config)
 
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def _opened(config: BodyEndpoint) -> "S3Endpoint":
+def _open_endpoint(config: BodyEndpoint) -> "S3Endpoint":
     # Import boto3 only if it is needed: it takes time and memory.
     from rs3gw.storage.s3_body_client import S3Endpoint
 
@@ -72,23 +72,23 @@ def _opened(config: BodyEndpoint) -> "S3Endpoint":
     return store
 
 
-def take(sha256: str, file: Path) -> bool:
+def upload(sha256: str, file: Path) -> bool:
     """Store a file at the endpoint; return False when it must stay a file of this node.
 
     Raises:
         BodyStoreDown: The endpoint has not confirmed it.
     """
     store = endpoint()
-    if store is None or _deleting(sha256).exists() or not confirmation.is_confirmed():
+    if store is None or _deleting_marker(sha256).exists() or not confirmation.is_confirmed():
         return False
     try:
         store.put(sha256, file)
-    except BodyDiffers:
+    except StoredBodyMismatch:
         # Keep the local file; the endpoint is not tried again during the grace period.
         _delete(store, sha256)
         return False
-    renew(sha256)
-    return not _deleting(sha256).exists()
+    reset_age(sha256)
+    return not _deleting_marker(sha256).exists()
 
 
 def size_of(sha256: str) -> int | None:
@@ -97,7 +97,7 @@ def size_of(sha256: str) -> int | None:
     if store is None:
         return None
     body = store.find(sha256)
-    return None if body is None or _deleting(sha256).exists() else body.size_bytes
+    return None if body is None or _deleting_marker(sha256).exists() else body.size_bytes
 
 
 def open_range(
@@ -131,11 +131,11 @@ def names(after: str = "") -> Iterator[str]:
         yield from store.names(after)
 
 
-def renew(sha256: str) -> None:
+def reset_age(sha256: str) -> None:
     """Reset the age of a body, so that the collector keeps it for another grace period."""
     if settings.RS3GW_BODY_ENDPOINT is not None:
         with contextlib.suppress(FileNotFoundError):
-            os.utime(_unneeded(sha256))
+            os.utime(_unused_marker(sha256))
 
 
 def drop(sha256: str, *, older_than: float) -> bool:
@@ -152,7 +152,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
 
 def quarantine(sha256: str, target: Path) -> bool:
     """Move a damaged body to a file; return False if it is intact after all, or gone."""
-    store, mark = endpoint(), _deleting(sha256)
+    store, mark = endpoint(), _deleting_marker(sha256)
     if store is None or mark.exists() or not confirmation.is_confirmed():
         return False
     # From now on, a new copy stays a local file. Check whether one arrived before.
@@ -174,10 +174,10 @@ def quarantine(sha256: str, target: Path) -> bool:
 
 def _delete(store: "S3Endpoint", sha256: str) -> None:
     """Delete a body without endangering a new copy that arrives meanwhile."""
-    _touch(_deleting(sha256))
+    _touch(_deleting_marker(sha256))
     store.delete(sha256)
-    _touch(_deleting(sha256))
-    _unneeded(sha256).unlink(missing_ok=True)
+    _touch(_deleting_marker(sha256))
+    _unused_marker(sha256).unlink(missing_ok=True)
 
 
 def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool]) -> int:
@@ -189,13 +189,13 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
     deleted, cutoff = 0, now - grace_seconds
     for sha256 in store.names():
         if is_needed(sha256):
-            _unneeded(sha256).unlink(missing_ok=True)
-        elif not _unneeded(sha256).exists():
-            _touch(_unneeded(sha256))
+            _unused_marker(sha256).unlink(missing_ok=True)
+        elif not _unused_marker(sha256).exists():
+            _touch(_unused_marker(sha256))
         elif _mark_for_deletion(sha256, cutoff, is_needed):
             _delete(store, sha256)
             deleted += 1
-    for mark in _deleting("").glob("*"):
+    for mark in _deleting_marker("").glob("*"):
         if _is_older(mark, cutoff):
             mark.unlink(missing_ok=True)
     _touch(swept)
@@ -205,7 +205,7 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
 
 def _mark_for_deletion(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:
     """Mark a body that has been unneeded since before `cutoff`; return whether it was."""
-    unneeded, deleting = _unneeded(sha256), _deleting(sha256)
+    unneeded, deleting = _unused_marker(sha256), _deleting_marker(sha256)
     if not _is_older(unneeded, cutoff):
         return False
     deleting.parent.mkdir(exist_ok=True)
@@ -218,11 +218,11 @@ def _mark_for_deletion(sha256: str, cutoff: float, is_needed: Callable[[str], bo
     return False
 
 
-def _unneeded(sha256: str) -> Path:
+def _unused_marker(sha256: str) -> Path:
     return Path(settings.RS3GW_DATA_DIR) / "s3-unneeded" / sha256
 
 
-def _deleting(sha256: str) -> Path:
+def _deleting_marker(sha256: str) -> Path:
     return Path(settings.RS3GW_DATA_DIR) / "s3-deleting" / sha256
 
 

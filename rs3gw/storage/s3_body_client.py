@@ -35,8 +35,8 @@ from rs3gw.common.s3_client.multipart_upload import (
 from rs3gw.storage import endpoint_features
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.upload_check import Content, difference, is_proved
-from rs3gw.storage.errors import BodyDiffers, BodyStoreDown, BodyStoreRefused
+from rs3gw.storage.core.upload_check import Content, describe_mismatch, hashes_match
+from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused, StoredBodyMismatch
 
 logger = logging.getLogger(__name__)
 CONNECT_SECONDS = 3.0
@@ -101,7 +101,7 @@ class S3Endpoint:
         checksum = checksum_argument(sha256=sha256)
         answer: Mapping[str, Any]
         with self._translated_errors():
-            if self._supported().sha256:
+            if self._known_capabilities().sha256:
                 try:
                     answer = self._client.put_object(**location, Body=body, **checksum)
                 except ClientError as error:
@@ -114,8 +114,8 @@ class S3Endpoint:
             self._check_hash(hashlib.file_digest(body, "sha256").hexdigest(), sha256)
             body.seek(0)
             answer = self._client.put_object(**location, Body=body)
-            if self._supported().sha256:
-                self._learn(sha256=False)
+            if self._known_capabilities().sha256:
+                self._record_capabilities(sha256=False)
         return answer
 
     def _check_hash(self, actual: str, sha256: str) -> None:
@@ -146,35 +146,39 @@ class S3Endpoint:
             BodyDiffers: Other bytes are there.
             BodyStoreDown: Nothing is there.
         """
-        reported = self._reported(answer)
-        if reported.sha256 and difference(sent, reported):
-            raise self._differs(sent, "it has another SHA-256")
-        if not sent.etag and not is_proved(sent, reported):
+        reported = self._reported_content(answer)
+        if reported.sha256 and describe_mismatch(sent, reported):
+            raise self._mismatch_error(sent, "it has another SHA-256")
+        if not sent.etag and not hashes_match(sent, reported):
             file.seek(0)
             sent = replace(sent, etag=hashlib.file_digest(file, "md5").hexdigest())
-        if is_proved(sent, reported):
+        if hashes_match(sent, reported):
             return
         head = self._head(sent.sha256)
         if head is None:
             raise self._failure("it confirmed a body that it does not have")
-        problem = difference(sent, self._reported(head))
+        problem = describe_mismatch(sent, self._reported_content(head))
         if not problem:
             return
-        if head.get("ContentLength") != sent.size_bytes or not self._reads_back(sent):
-            raise self._differs(sent, problem)
+        if head.get("ContentLength") != sent.size_bytes or not self._matches_on_read_back(sent):
+            raise self._mismatch_error(sent, problem)
         # The bytes are right, so the endpoint's entity tags are not MD5 hashes.
-        self._capabilities = endpoint_features.note_opaque_tags(self._address, self._config.bucket)
+        self._capabilities = endpoint_features.record_opaque_etags(
+            self._address, self._config.bucket
+        )
 
-    def _differs(self, sent: Content, problem: str) -> BodyDiffers:
+    def _mismatch_error(self, sent: Content, problem: str) -> StoredBodyMismatch:
         logger.error(
             "%s accepted the body %s but stored different bytes: %s", self, sent.sha256, problem
         )
-        return BodyDiffers(problem)
+        return StoredBodyMismatch(problem)
 
-    def _reported(self, answer: Mapping[str, Any]) -> Content:
+    def _reported_content(self, answer: Mapping[str, Any]) -> Content:
         """Return the size and hashes that a response reports."""
         is_plain = answer.get("ServerSideEncryption") in (None, "AES256")
-        has_tag = is_plain and self._config.bucket not in self._supported().opaque_tag_buckets
+        has_tag = (
+            is_plain and self._config.bucket not in self._known_capabilities().opaque_tag_buckets
+        )
         digest = str(answer.get("ChecksumSHA256", ""))
         return Content(
             etag=str(answer.get("ETag", "")).strip('"').lower() if has_tag else "",
@@ -182,7 +186,7 @@ class S3Endpoint:
             sha256="" if "-" in digest else base64.b64decode(digest).hex(),
         )
 
-    def _reads_back(self, sent: Content) -> bool:
+    def _matches_on_read_back(self, sent: Content) -> bool:
         """Return whether a body comes back as it was sent."""
         assert sent.size_bytes is not None
         digest = hashlib.sha256()
@@ -190,17 +194,17 @@ class S3Endpoint:
             digest.update(chunk)
         return digest.hexdigest() == sent.sha256
 
-    def _supported(self) -> Capabilities:
+    def _known_capabilities(self) -> Capabilities:
         if self._capabilities is None:
             self._capabilities = endpoint_features.read(self._address)
         return self._capabilities
 
-    def _learn(self, **changes: Any) -> None:
+    def _record_capabilities(self, **changes: Any) -> None:
         """Record capabilities that a response has shown."""
-        self._capabilities = replace(self._supported(), **changes)
+        self._capabilities = replace(self._known_capabilities(), **changes)
         with contextlib.suppress(OperationalError):
             # If the database is busy, only this process remembers the change.
-            self._capabilities = endpoint_features.learn(self._address, **changes)
+            self._capabilities = endpoint_features.update_capabilities(self._address, **changes)
         logger.info("%s: %s", self, " ".join(self._capabilities.limits()))
 
     def find(self, sha256: str) -> StoredBody | None:

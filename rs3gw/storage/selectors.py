@@ -23,7 +23,7 @@ from rs3gw.storage.core.conflict_winner import (
     parse_strategy,
 )
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
-from rs3gw.storage.core.siblings import in_conflict
+from rs3gw.storage.core.siblings import conflicting_values
 from rs3gw.storage.errors import NoSuchBucket
 from rs3gw.storage.models import (
     Bucket,
@@ -33,7 +33,7 @@ from rs3gw.storage.models import (
 )
 from rs3gw.storage.version_attributes import VersionDot
 
-KEYS_AT_ONCE = 400
+KEYS_PER_BATCH = 400
 SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 _BUCKET_FIELDS = [field.attname for field in Bucket._meta.concrete_fields]
 _BUCKETS = f"SELECT {', '.join(_BUCKET_FIELDS)} FROM storage_bucket b WHERE "  # noqa: S608
@@ -118,7 +118,7 @@ def list_buckets(owner: str | None = None) -> list[Bucket]:
     return sorted(found, key=lambda bucket: bucket.name)
 
 
-def buckets_named(part: str, *, limit: int) -> list[Bucket]:
+def search_buckets(part: str, *, limit: int) -> list[Bucket]:
     """Return the first buckets with a text in their name, by name."""
     return list(Bucket.objects.filter(state__in=SERVED_STATES, name__icontains=part)[:limit])
 
@@ -134,7 +134,7 @@ def largest_buckets(limit: int) -> list[BucketUsage]:
     return list(counted.select_related("bucket").order_by("-size_bytes")[:limit])
 
 
-def whole_usage() -> tuple[int, int]:
+def total_usage() -> tuple[int, int]:
     """Return how many versions all buckets hold, and their bytes, as they were last counted."""
     found = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES).aggregate(
         versions=Sum("version_count"), size_bytes=Sum("size_bytes")
@@ -175,14 +175,18 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
     entry = rows.to_entry(row)
     if entry.is_tombstone:
         return None
-    return _merged(entry) if bucket.resolution and entry.is_latest and _merges(bucket) else entry
+    return (
+        _with_merged_labels(entry)
+        if bucket.resolution and entry.is_latest and _uses_merge_strategy(bucket)
+        else entry
+    )
 
 
 def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
     """Return the newest version of each of these keys, deletes and delete markers too."""
     found: dict[str, Entry] = {}
-    for start in range(0, len(keys), KEYS_AT_ONCE):
-        some = keys[start : start + KEYS_AT_ONCE]
+    for start in range(0, len(keys), KEYS_PER_BATCH):
+        some = keys[start : start + KEYS_PER_BATCH]
         statement = (
             f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
             f"WHERE bucket_id = %s AND is_latest AND key IN ({', '.join(['%s'] * len(some))})"
@@ -192,7 +196,7 @@ def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
     return found
 
 
-def _merges(bucket: Bucket) -> bool:
+def _uses_merge_strategy(bucket: Bucket) -> bool:
     try:
         strategy = parse_strategy(bucket.resolution)
     except Rs3gwError:
@@ -200,9 +204,9 @@ def _merges(bucket: Bucket) -> bool:
     return strategy.kind == ConflictResolution.VECTOR_CLOCK_MERGE
 
 
-def _merged(entry: Entry) -> Entry:
+def _with_merged_labels(entry: Entry) -> Entry:
     """Return an entry with the metadata and tags of its concurrent writes."""
-    rivals = in_conflict(rows.read_siblings(entry.bucket_id, entry.key))
+    rivals = conflicting_values(rows.read_siblings(entry.bucket_id, entry.key))
     row_ids = [s.row_id for s in rivals if not s.is_delete()]
     if entry.is_delete_marker or entry.row_id not in row_ids:
         return entry

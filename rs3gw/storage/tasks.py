@@ -20,7 +20,7 @@ def collect_unused_blobs(**_: object) -> None:
     grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
     run_steps(
         lambda: unused_bodies.collect(now=clock.now(), grace_seconds=grace_seconds),
-        lambda: move_bodies.move_some(MOVE_SECONDS),
+        lambda: move_bodies.move_with_time_limit(MOVE_SECONDS),
     )
 
 
@@ -31,7 +31,7 @@ def update_conflicts(**_: object) -> None:
 
 
 def _delete_old_conflicts() -> None:
-    while commit.run(conflicts.expire) == conflicts.BATCH_ROWS:
+    while commit.run(conflicts.delete_expired) == conflicts.BATCH_ROWS:
         pass
 
 
@@ -48,4 +48,4 @@ def measure_buckets(**_: object) -> None:
 )
 def free_disk_space(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
-    unused_bodies.make_room(now=clock.now())
+    unused_bodies.collect_if_disk_full(now=clock.now())

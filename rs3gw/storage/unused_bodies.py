@@ -52,8 +52,8 @@ def is_referenced(sha256: str) -> bool:
 
 
 def collect(*, now: float, grace_seconds: float) -> int:
-    """Run one sweep and return the number of deleted bodies; 0 while a caller of `held` works."""
-    with unless_held() as has_lock:
+    """Run one sweep and return the number of deleted bodies; 0 during `pause_collection`."""
+    with try_collector_lock() as has_lock:
         if not has_lock:
             return 0
         cutoff = now - grace_seconds
@@ -70,31 +70,31 @@ def collect(*, now: float, grace_seconds: float) -> int:
         return deleted
 
 
-def make_room(*, now: float) -> int:
+def collect_if_disk_full(*, now: float) -> int:
     """If the disk is nearly full, sweep its files with a short grace period."""
-    if disk_reserve.has_room(FULL_DISK_RESERVES):
+    if disk_reserve.has_free_space(FULL_DISK_RESERVES):
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-    with unless_held() as has_lock:
+    with try_collector_lock() as has_lock:
         if not has_lock:
             return 0
         deleted = _collect_files(now - grace_seconds)
         return deleted + _collect_inline(now=now, grace_seconds=2 * grace_seconds)
 
 
-def held() -> AbstractContextManager[bool]:
+def pause_collection() -> AbstractContextManager[bool]:
     """Keep the collector from deleting any body meanwhile."""
     return _locked(fcntl.LOCK_SH)
 
 
-def unless_held() -> AbstractContextManager[bool]:
+def try_collector_lock() -> AbstractContextManager[bool]:
     """Take the lock for deleting bodies without waiting; its value is whether that worked."""
     return _locked(fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 @contextmanager
 def _locked(flags: int) -> Iterator[bool]:
-    """Take the lock that keeps sweeps and users of `held` apart."""
+    """Take the lock that keeps sweeps and users of `pause_collection` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
     with path.open("w") as file:
         try:
@@ -133,10 +133,10 @@ def _move_to_trash(path: Path, cutoff: float) -> None:
         return
     # The same bytes may have arrived again between the check and the move.
     if not _is_older(target, cutoff) or is_referenced(target.name):
-        put_back(target)
+        restore_from_trash(target)
 
 
-def put_back(trashed: Path) -> None:
+def restore_from_trash(trashed: Path) -> None:
     """Restore a body from the trash, unless a new copy has arrived."""
     path = blobs.file_path(trashed.name)
     if path.exists():
@@ -149,7 +149,7 @@ def _empty_trash(cutoff: float) -> int:
     deleted = 0
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "trash"):
         if is_referenced(path.name):
-            put_back(path)
+            restore_from_trash(path)
         elif path.stat().st_ctime < cutoff:
             path.unlink(missing_ok=True)
             deleted += 1

@@ -72,7 +72,7 @@ def upload_headers(upload: MultipartUpload) -> ObjectHeaders:
     return ObjectHeaders.from_json(upload.headers, upload.metadata, upload.tags)
 
 
-def conditions_in(headers: Mapping[str, Any]) -> dict[str, str]:
+def stored_conditions(headers: Mapping[str, Any]) -> dict[str, str]:
     """Return `NewUpload.conditions` from the stored headers of an upload."""
     return dict(headers.get("conditions", {}))
 
@@ -218,7 +218,7 @@ def end_upload(
         )
 
 
-def settle_ended(upload_id: str, *, untold: Sequence[str]) -> None:
+def mark_confirmed(upload_id: str, *, untold: Sequence[str]) -> None:
     """Record that an upload's outcome is confirmed, and who must still be notified."""
     ended = EndedUpload.objects.filter(upload_id=upload_id)
     commit.run(lambda: ended.update(is_confirmed=True, untold=sorted(untold)))
@@ -229,13 +229,13 @@ def find_ended(upload_id: str) -> EndedUpload | None:
     return EndedUpload.objects.filter(upload_id=upload_id).first()
 
 
-def unsettled(*, after: int, limit: int) -> list[EndedUpload]:
+def pending_outcomes(*, after: int, limit: int) -> list[EndedUpload]:
     """Return ended uploads that are unconfirmed, or of which a member must still be notified."""
     ended = EndedUpload.objects.filter(~Q(untold=[]) | Q(is_confirmed=False), pk__gt=after)
     return list(ended.order_by("pk")[:limit])
 
 
-def forget_ended(*, before: datetime) -> None:
+def delete_old_outcomes(*, before: datetime) -> None:
     """Delete the outcomes from before a date, once all members know them."""
     old = EndedUpload.objects.filter(ended_at__lt=before, is_confirmed=True, untold=[])
     commit.run(old.delete)

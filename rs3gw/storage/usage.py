@@ -77,7 +77,7 @@ def measure(*, seconds_max: float = TURN_SECONDS) -> int:
     started, done = clock.monotonic(), 0
     _newest.before, _newest.now = _newest.now, _fetch_numbers(_NEWEST)[0]
     _mark_changed()
-    for bucket in _next_buckets():
+    for bucket in _stale_buckets():
         usage, _ = BucketUsage.objects.get_or_create(bucket=bucket)
         if not usage.next_key:
             usage.through_id, usage.counting_to_id = _newest.before, _newest.now
@@ -102,7 +102,7 @@ def _mark_changed() -> None:
         commit.run(lambda: counted.update(through_id=_newest.before))
 
 
-def _next_buckets() -> list[Bucket]:
+def _stale_buckets() -> list[Bucket]:
     """Return the buckets whose figures are out of date."""
     served = Bucket.objects.filter(state__in=SERVED_STATES)
     is_old = Q(usage__measured_at__lt=clock.utcnow() - RECOUNT_AFTER)
@@ -175,7 +175,7 @@ def _recount(buckets: Sequence[int]) -> None:
         _count_step(usage)
 
 
-def count_below(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:
+def count_under_prefix(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:
     """Count versions and delete markers whose keys start with a prefix, and their bytes."""
     versions = ObjectVersion.objects.filter(bucket=bucket, key__gte=prefix, **only)
     if prefix and (end := successor(prefix)):

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from rs3gw.common import database
 from rs3gw.storage import rows
-from rs3gw.storage.core.attribute_merging import TIER, Attribute, applied, supersedes
+from rs3gw.storage.core.attribute_merging import TIER, Attribute, apply_attributes, supersedes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Dot, Stamp
 
@@ -45,7 +45,7 @@ def read(version: VersionDot, *, with_tier: bool = False) -> list[Attribute]:
     ]
 
 
-def changed(dots: Iterable[Dot]) -> set[Dot]:
+def dots_with_attributes(dots: Iterable[Dot]) -> set[Dot]:
     """Return which of these versions, at most a few hundred, have changed attributes."""
     by_actor: dict[int, list[int]] = {}
     for actor, seq in dots:
@@ -82,7 +82,7 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
     row = database.fetch_one(_FIND, (version.actor, version.seq))
     if row is not None:
         [entry] = rows.read_entries([row[0]])
-        rows.change_labels(row[0], applied(entry.headers, [attribute]))
+        rows.update_headers(row[0], apply_attributes(entry.headers, [attribute]))
     return True
 
 
@@ -91,7 +91,7 @@ def newest_hlc(version: VersionDot) -> int:
     return max((attribute.stamp.hlc for attribute in read(version)), default=0)
 
 
-def complete(entry: Entry) -> Entry:
+def with_stored_attributes(entry: Entry) -> Entry:
     """Return an arriving version with the attributes that arrived before it."""
     early = read(VersionDot(entry.actor, entry.seq), with_tier=True)
-    return replace(entry, headers=applied(entry.headers, early)) if early else entry
+    return replace(entry, headers=apply_attributes(entry.headers, early)) if early else entry

@@ -16,21 +16,21 @@ from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import commit, conflict_strategies, conflicts, rows, version_attributes
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
-from rs3gw.storage.core.objects import NULL_VERSION, Entry, Settlement
+from rs3gw.storage.core.objects import NULL_VERSION, Entry, ResolvedConflict
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import (
     NO_DOT,
+    ConcurrentWinner,
     Dot,
     JoinResult,
-    Newer,
     Outcome,
     Sibling,
     Stamp,
-    in_conflict,
+    concurrent_winner,
+    conflicting_values,
     join,
     key_context,
     latest,
-    newer_than,
 )
 from rs3gw.storage.models import (
     Bucket,
@@ -40,7 +40,7 @@ from rs3gw.storage.models import (
 # Picks some of the values of one version.
 Choose = Callable[[Sequence[Sibling]], Sequence[Sibling]]
 Key = tuple[int, str]
-_HELD = "SELECT key FROM storage_objectversion WHERE bucket_id = %s AND key IN"
+_EXISTING_KEYS = "SELECT key FROM storage_objectversion WHERE bucket_id = %s AND key IN"
 _PLACE = (
     'SELECT bucket_id, key, version_id, "placing", origin_region FROM storage_objectversion '
     "WHERE actor = %s AND seq = %s"
@@ -50,7 +50,7 @@ BATCHES_MAX = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Merged:
+class MergeResult:
     """The result of merging a version from another node.
 
     Attributes:
@@ -59,7 +59,7 @@ class Merged:
     """
 
     outcome: Outcome
-    newer: Newer | None = None
+    newer: ConcurrentWinner | None = None
 
 
 def write_entry(
@@ -85,7 +85,7 @@ def write_entry(
     entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
     entry.context = context.merge(seen) if seen else context
     entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))
-    entry.settles = _settlement(siblings, entry) if len(siblings) > 1 else None
+    entry.settles = _resolved_conflict(siblings, entry) if len(siblings) > 1 else None
     entry.placing, entry.is_latest = HERE, True
     if entry.headers.tier or entry.headers.original:
         # Both belong to the old dot: the new version is on the disks, and stands for no other.
@@ -94,7 +94,7 @@ def write_entry(
     # uncovers another one, needs the whole join.
     has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)
     if entry.settles or (entry.is_tombstone and has_others):
-        return _put(entry, siblings, inline)[0]
+        return _join_and_store(entry, siblings, inline)[0]
     for sibling in siblings:
         if sibling.version_id == entry.version_id:
             rows.delete_versions([sibling.row_id])
@@ -106,44 +106,44 @@ def write_entry(
     return entry
 
 
-def _settlement(siblings: Sequence[Sibling], entry: Entry) -> Settlement | None:
+def _resolved_conflict(siblings: Sequence[Sibling], entry: Entry) -> ResolvedConflict | None:
     """Return the conflict that a local write settles, if any.
 
     Deleting one version settles a conflict only if no other two values still conflict.
     """
-    rivals = in_conflict(siblings)
+    rivals = conflicting_values(siblings)
     is_purge = entry.is_tombstone and entry.version_id != NULL_VERSION
     others = [s for s in rivals if s.version_id != entry.version_id]
-    if not rivals or (is_purge and in_conflict(others)):
+    if not rivals or (is_purge and conflicting_values(others)):
         return None
     # An entry that is written again still has its first settlement; that is no new decision.
     is_decision = entry.settles is not None and not entry.settles.writes
     by = entry.settles.by if entry.settles is not None and is_decision else ""
-    return Settlement(writes=tuple(s.stamp for s in rivals), by=by)
+    return ResolvedConflict(writes=tuple(s.stamp for s in rivals), by=by)
 
 
-def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
+def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
     """Join a version that another node wrote into the state of its key.
 
     Runs inside the caller's transaction. Any order and number of deliveries ends in one state.
     """
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    complete = version_attributes.complete(entry)
+    complete = version_attributes.with_stored_attributes(entry)
     if _replaces_all(complete, siblings):
         if siblings:
             rows.delete_versions([siblings[0].row_id])
         rows.insert_entry(complete, is_latest=True)
         if inline is not None:
             rows.upsert_inline(entry.sha256, inline)
-        return Merged("applied")
-    stored, outcome = _put(complete, siblings, inline)
+        return MergeResult("applied")
+    stored, outcome = _join_and_store(complete, siblings, inline)
     if outcome == "superseded":
-        conflicts.complete(complete.as_written())
+        conflicts.add_late_value(complete.as_written())
         if entry.settles is not None:
-            conflicts.settle(complete.as_written(), entry.settles)
-        return Merged(outcome)
+            conflicts.record_resolution(complete.as_written(), entry.settles)
+        return MergeResult(outcome)
     is_seen = outcome == "applied" and stored.is_latest
-    return Merged(outcome, None if is_seen else newer_for(complete))
+    return MergeResult(outcome, None if is_seen else concurrent_winner_of(complete))
 
 
 def _replaces_all(entry: Entry, siblings: Sequence[Sibling]) -> bool:
@@ -181,13 +181,17 @@ def sibling_of(entry: Entry) -> Sibling:
     )
 
 
-def newer_for(entry: Entry) -> Newer | None:
+def concurrent_winner_of(entry: Entry) -> ConcurrentWinner | None:
     """Return what readers see instead of a change that was joined before."""
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    return newer_than(siblings, sibling_of(entry), conflict_strategies.picker(entry.bucket_id))
+    return concurrent_winner(
+        siblings, sibling_of(entry), conflict_strategies.winner_picker(entry.bucket_id)
+    )
 
 
-def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tuple[Entry, Outcome]:
+def _join_and_store(
+    entry: Entry, siblings: Sequence[Sibling], inline: bytes | None
+) -> tuple[Entry, Outcome]:
     incoming = sibling_of(entry)
     result = _join(siblings, incoming)
     if result.outcome != "applied":
@@ -198,7 +202,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
         # A copy that a rule removes keeps its attributes, because it may come back.
         is_same = sibling.row_dot == incoming.row_dot
         rows.delete_versions([sibling.row_id], keeps_attributes=is_same)
-    best = latest([*others, incoming], conflict_strategies.picker(entry.bucket_id))
+    best = latest([*others, incoming], conflict_strategies.winner_picker(entry.bucket_id))
     row_id = rows.insert_entry(entry, is_latest=best is incoming)
     for sibling in others:
         was_latest, is_latest = sibling.is_latest, sibling is best
@@ -206,7 +210,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
             rows.set_latest(sibling.row_id, is_latest=is_latest)
     if inline is not None:
         rows.upsert_inline(entry.sha256, inline)
-    before, after = in_conflict(siblings), in_conflict([*others, incoming])
+    before, after = conflicting_values(siblings), conflicting_values([*others, incoming])
     if before or after or entry.settles:
         conflicts.update_records(
             KeyChange(
@@ -225,7 +229,7 @@ def _join(siblings: Sequence[Sibling], change: Sibling) -> JoinResult:
     return join([s for s in siblings if s.version_id == change.version_id], change)
 
 
-def forget_values(
+def purge_values(
     bucket_id: int,
     key: str,
     version_id: str,
@@ -239,7 +243,7 @@ def forget_values(
     same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
     chosen = {sibling.row_id for sibling in choose(same)}
     if chosen:
-        take_out(bucket_id, key, chosen)
+        remove_rows(bucket_id, key, chosen)
     return len(chosen)
 
 
@@ -248,40 +252,40 @@ def _lock(bucket_id: int, key: str) -> None:
     rows.observe_clock(shard_of(bucket_name, key), 0)
 
 
-def take_out(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
+def remove_rows(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
     """Remove values without logging a change, and mark the latest of the remaining ones."""
     siblings = rows.read_siblings(bucket_id, key)
     left = [s for s in siblings if s.row_id not in row_ids]
-    before, after = in_conflict(siblings), in_conflict(left)
+    before, after = conflicting_values(siblings), conflicting_values(left)
     if before:
         conflicts.update_records(
             KeyChange(bucket_id=bucket_id, key=key, before=before, after=after)
         )
     rows.delete_versions(list(row_ids))
-    show_latest(bucket_id, key, left)
+    update_latest_flag(bucket_id, key, left)
 
 
-def show_latest(bucket_id: int, key: str, siblings: Sequence[Sibling]) -> None:
+def update_latest_flag(bucket_id: int, key: str, siblings: Sequence[Sibling]) -> None:
     """Mark which of all values of a key readers see, inside the caller's transaction."""
-    best = latest(siblings, conflict_strategies.picker(bucket_id))
+    best = latest(siblings, conflict_strategies.winner_picker(bucket_id))
     for sibling in siblings:
         if sibling.is_latest != (sibling is best):
             rows.set_latest(sibling.row_id, is_latest=sibling is best)
 
 
-def decide_again(record: ConflictRecord) -> None:
+def reevaluate_conflict(record: ConflictRecord) -> None:
     """Let the present strategy of its bucket decide about a standing conflict.
 
     Runs inside the caller's transaction, which keeps writers of the key out until it ends.
     """
     _lock(record.bucket_id, record.key)
     siblings = rows.read_siblings(record.bucket_id, record.key)
-    rivals = in_conflict(siblings)
+    rivals = conflicting_values(siblings)
     if not rivals:
-        conflicts.drop([record])
+        conflicts.delete_records([record])
         return
     conflicts.reapply_strategy(record, conflict_strategies.strategy_text(record.bucket_id), rivals)
-    show_latest(record.bucket_id, record.key, siblings)
+    update_latest_flag(record.bucket_id, record.key, siblings)
 
 
 def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
@@ -292,7 +296,7 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
             by_bucket[bucket_id].append(key)
     free: set[Key] = set()
     for bucket_id, keys in by_bucket.items():
-        held = {row[0] for row in database.fetch_in(_HELD, (bucket_id,), keys)}
+        held = {row[0] for row in database.fetch_in(_EXISTING_KEYS, (bucket_id,), keys)}
         free.update((bucket_id, key) for key in keys if key not in held)
     return frozenset(free)
 
@@ -305,7 +309,7 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
     it found them empty.
     """
     plain = [e for e in found if not e.parts and e.settles is None and e.placing == HERE]
-    changed = version_attributes.changed([(entry.actor, entry.seq) for entry in plain])
+    changed = version_attributes.dots_with_attributes([(entry.actor, entry.seq) for entry in plain])
     new = [entry for entry in plain if (entry.actor, entry.seq) not in changed]
     now = clock.utcnow()
     bodies = {entry.sha256: inline[entry.sha256] for entry in new if entry.sha256 in inline}
@@ -314,7 +318,7 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
     return frozenset((entry.actor, entry.seq) for entry in new)
 
 
-def merge_copy(entry: Entry, *, may_be_elsewhere: bool = False) -> Merged:
+def merge_copy(entry: Entry, *, may_be_elsewhere: bool = False) -> MergeResult:
     """Merge a copy from another node, and remove it from the key that it had before.
 
     Rules of other regions never move or remove what was written in this region.
@@ -323,12 +327,12 @@ def merge_copy(entry: Entry, *, may_be_elsewhere: bool = False) -> Merged:
         may_be_elsewhere: Look for its dot in other places even if no rule has placed it. Two
             members may have received it by two ways at once.
     """
-    if (may_be_elsewhere or entry.placing != HERE) and not _may_move(entry):
-        return Merged("superseded")
+    if (may_be_elsewhere or entry.placing != HERE) and not _apply_placing(entry):
+        return MergeResult("superseded")
     return merge_entry(entry, inline=None)
 
 
-def _may_move(entry: Entry) -> bool:
+def _apply_placing(entry: Entry) -> bool:
     """Return whether a rule's decision about a copy applies; if so, free its former key."""
     row = database.fetch_one(_PLACE, (entry.actor, entry.seq))
     if row is None:
@@ -340,7 +344,7 @@ def _may_move(entry: Entry) -> bool:
     if is_own or _rank(placing, bucket_id, key) >= _rank(entry.placing, entry.bucket_id, entry.key):
         return False
     dot = (entry.actor, entry.seq)
-    forget_values(
+    purge_values(
         bucket_id,
         key,
         version_id,
@@ -363,20 +367,20 @@ def apply_strategies() -> int:
     changed = Bucket.objects.exclude(resolution=F("resolution_in_force")).order_by("pk")
     for bucket in changed[:BATCHES_MAX]:
         for _ in range(BATCHES_MAX):
-            count = commit.run(lambda bucket=bucket: _decide_some(bucket.pk))  # type: ignore[misc]
+            count = commit.run(lambda bucket=bucket: _reevaluate_batch(bucket.pk))  # type: ignore[misc]
             decided += count
             if count < BATCH_ROWS:
                 break
     return decided
 
 
-def _decide_some(bucket_id: int) -> int:
+def _reevaluate_batch(bucket_id: int) -> int:
     """Decide a batch; where nothing is left, note that the strategy is in force."""
     rule = Bucket.objects.values_list("resolution", flat=True).get(pk=bucket_id)
     standing = ConflictRecord.objects.filter(bucket=bucket_id, is_standing=True)
     found = list(standing.exclude(rule=rule).order_by("pk")[:BATCH_ROWS])
     for record in found:
-        decide_again(record)
+        reevaluate_conflict(record)
     if len(found) < BATCH_ROWS:
         Bucket.objects.filter(pk=bucket_id).update(resolution_in_force=rule)
     return len(found)

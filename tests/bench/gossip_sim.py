@@ -11,9 +11,9 @@ import random
 import sys
 
 from cluster.core.failure_detector import FailureDetector
-from cluster.core.gossip import answer, choose_peers, closing, opening
-from cluster.core.membership import Facts, MemberRecord, Membership, Status
-from cluster.core.node import Lifecycle, Liveness, NodeInfo, project
+from cluster.core.gossip import build_follow_up, build_reply, build_request, choose_peers
+from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
+from cluster.core.node import Lifecycle, Liveness, NodeInfo, combined_state
 from cluster.core.probe_helpers import HELPERS
 from tests.bench import report
 
@@ -30,7 +30,7 @@ HOURS = 20
 
 def record(number, incarnation=1):
     """Return the record of one pretended node."""
-    facts = Facts(
+    facts = NodeAttributes(
         region="us-east-1",
         address=f"10.0.{number // 250}.{number % 250}:9001",
         lifecycle=Lifecycle.ACTIVE,
@@ -51,7 +51,7 @@ def info(found):
     return NodeInfo(
         node_id=found.node_id,
         address=found.facts.address,
-        state=project(found.facts.lifecycle, Liveness.ALIVE),
+        state=combined_state(found.facts.lifecycle, Liveness.ALIVE),
         last_seen=None,
     )
 
@@ -137,10 +137,10 @@ def exchange(tables, caller, called, wire):
 
 
 def _speak(ours, theirs, caller, called):
-    message = opening(caller, ours, {})
-    reply = answer(called, theirs, message)
+    message = build_request(caller, ours, {})
+    reply = build_reply(called, theirs, message)
     ours = Membership([*ours, *reply.records])
-    last = closing(caller, ours, reply)
+    last = build_follow_up(caller, ours, reply)
     if last is None:
         return (message, reply), ours, theirs
     return (message, reply, last), ours, Membership([*theirs, *last.records])
@@ -173,7 +173,7 @@ def false_failures(size, loss, hours, rng):
                 failed.discard(name)
                 continue
             if detector.is_silent(name, now) and _vouched(loss, rng):
-                detector.vouch(name, now)
+                detector.record_indirect_ack(name, now)
             if detector.verdict(name, now) == Liveness.FAILED and name not in failed:
                 failed.add(name)
                 wrong += 1

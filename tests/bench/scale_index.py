@@ -88,7 +88,7 @@ def measure(count):
         while not index_sums.update():
             pass
 
-    questions = [index_queries.Question(through, wants_sections=True)] * REPEATS
+    questions = [index_queries.IndexQuery(through, wants_sections=True)] * REPEATS
     prefix = f"new/{count}/"
     return {
         "PUT of 4 KiB": _busy_ms(_ask, _requests("PUT", prefix, body=BODY)),
@@ -96,7 +96,7 @@ def measure(count):
         f"LIST of {PAGE_KEYS} keys": _busy_ms(_ask, _requests("GET", query=some)),
         "the overview": _busy_ms(client.get, ["/admin/"] * REPEATS),
         "computing the sums of an old index, once": _busy_ms(compute_sums, [None]),
-        "comparing the index with a peer's": _busy_ms(index_queries.answer, questions),
+        "comparing the index with a peer's": _busy_ms(index_queries.run_query, questions),
     }
 
 

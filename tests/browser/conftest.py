@@ -71,10 +71,10 @@ def no_worker_wakeups(monkeypatch):
 def node(transactional_db):
     identity.ensure()
     clock_shards.init_clock()
-    cluster.forget()
+    cluster.invalidate_cache()
     get_user_model().objects.create_superuser("olga", password=PASSWORD)
     yield identity.load()
-    cluster.forget()
+    cluster.invalidate_cache()
 
 
 @pytest.fixture

@@ -36,7 +36,7 @@ def fleet(busy_node, monkeypatch):
         changed_at=now,
         expires_at=now + timedelta(hours=1),
     )
-    cluster.forget()
+    cluster.invalidate_cache()
 
 
 def test_node_is_drained_after_effects_are_shown(fleet, open_page):

@@ -46,7 +46,7 @@ def test_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page):
     page.get_by_role("button", name="Save").click()
     page.get_by_text("first: all nodes take part").wait_for()
     Node.objects.filter(is_self=False).delete()
-    cluster.forget()
+    cluster.invalidate_cache()
     page.get_by_role("button", name="Save").click()
     page.get_by_text("Enter a topic").wait_for()
     check("form")

@@ -31,7 +31,7 @@ def traced(busy_node):
     # A trace asks all of them; nobody listens there.
     Node.objects.filter(is_self=False).update(address="127.0.0.1:1")
     ReplicationRegion.objects.update(endpoints=["127.0.0.1:1"])
-    cluster.forget()
+    cluster.invalidate_cache()
     put("a/1.jpg")
     put(HOSTILE)
     return busy_node

@@ -38,7 +38,7 @@ def prefers_its_own():
         own = set(ClockShard.objects.values_list("actor", flat=True))
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
         if own & {sibling.stamp.actor for sibling in siblings}:
-            return versions.Merged("superseded")
+            return versions.MergeResult("superseded")
         return merge(entry, inline=inline)
 
     versions.merge_entry = merge_entry

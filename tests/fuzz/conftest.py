@@ -20,6 +20,6 @@ def node(db, monkeypatch):
     monkeypatch.setattr(socket.socket, "connect", unreachable)
     identity.ensure()
     clock_shards.init_clock()
-    cluster.forget()
+    cluster.invalidate_cache()
     yield identity.load()
-    cluster.forget()
+    cluster.invalidate_cache()

@@ -220,9 +220,9 @@ BODIES = {
         .encode(),
     ),
     "join-token": (
-        as_text(token_states.parse),
+        as_text(token_states.parse_token),
         S3,
-        token_states.write("a" * 12, "b" * 43).encode(),
+        token_states.format_token("a" * 12, "b" * 43).encode(),
     ),
 }
 

@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from rs3gw.common import clock
 from rs3gw.remote.commands import remote
-from rs3gw.storage.core.bucket_name_rules import past_name
+from rs3gw.storage.core.bucket_name_rules import point_in_time_name
 from tests.probe.cluster import wait_until
 from tests.probe.command_line_clients import AwsCli, Rclone, S3cmd
 from tests.probe.objects import list_all, read
@@ -51,7 +51,7 @@ def test_deleted_versions_can_be_downloaded_and_restored(sites, tmp_path):
     for kind in (AwsCli, Rclone, S3cmd):
         folder = tmp_path / kind.__name__
         folder.mkdir()
-        kind(sites.eu2, report, tmp_path).download(past_name("vault", moment), folder)
+        kind(sites.eu2, report, tmp_path).download(point_in_time_name("vault", moment), folder)
         assert {path.name: path.read_bytes() for path in folder.iterdir()} == {"a": b"good"}
     rs3gw(f"buckets restore vault --as-of {moment:%FT%TZ} --prefix up/ --delete-newer true")
     wait_until(lambda: list_all(eu, "vault") == {"up/a": 4}, SECONDS, "the job restores it")

@@ -17,7 +17,13 @@ from replication.log.core.applied_by_all import (
     ranges_of,
 )
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.repair.core.rejoin_decisions import Answer, Fate, Known, ReturnedValue, uncovers
+from replication.repair.core.rejoin_decisions import (
+    MemberReport,
+    MemberReports,
+    RejoinAction,
+    ReturnedValue,
+    would_expose_sibling,
+)
 from rs3gw.common import hlc
 from rs3gw.storage.core.siblings import Sibling, winner
 from tests.simulation.replica import Disk, Dot, LaneRow, Replica
@@ -25,7 +31,7 @@ from tests.simulation.replica import Disk, Dot, LaneRow, Replica
 RETENTION_SECONDS = 1.0
 TOMBSTONE_AGE_SECONDS = 1.0
 HEARD_SECONDS = 2.0
-STAYING = (Fate.KEEP, Fate.SEND)
+STAYING = (RejoinAction.KEEP, RejoinAction.SEND)
 LIMITS = BacklogLimits(events=14)
 
 
@@ -330,26 +336,28 @@ class Member(Replica):
             fates = [
                 (v, f)
                 for v, f in fates
-                if not uncovers(
+                if not would_expose_sibling(
                     f, is_tombstone=v.is_tombstone, has_live_rival=v.version_id in staying
                 )
             ]
             for value, fate in fates:
                 dot = (value.stamp.actor, value.stamp.seq)
-                if fate == Fate.SET_ASIDE:
+                if fate == RejoinAction.SET_ASIDE:
                     self.disk.quarantine[dot] = place
-                if fate == Fate.WRITE_AGAIN:
+                if fate == RejoinAction.WRITE_AGAIN:
                     self.write_again(place, value, now)
-                if fate == Fate.SEND:
+                if fate == RejoinAction.SEND:
                     sent.add(value.stamp.seq)
-            self._remove(place, [v for v, f in fates if f in (Fate.DROP, Fate.SET_ASIDE)])
+            self._remove(
+                place, [v for v, f in fates if f in (RejoinAction.DROP, RejoinAction.SET_ASIDE)]
+            )
         self._drop_unsent(old, sent)
 
-    def knows(self, place: tuple[str, str], value: Sibling) -> Answer:
+    def knows(self, place: tuple[str, str], value: Sibling) -> MemberReport:
         """Return what it knows of another node's value."""
         actor, seq = value.stamp.actor, value.stamp.seq
         held = self.disk.keys.get(place, ())
-        return Answer(
+        return MemberReport(
             has_row=(actor, seq) in {(s.stamp.actor, s.stamp.seq) for s in held},
             has_version=value.version_id in {s.version_id for s in held},
             was_applied=self.disk.applied.get(actor, AppliedRanges()).contains(seq),
@@ -357,7 +365,7 @@ class Member(Replica):
             refuses=actor in {self.disk.view[name].actor for name in self.disk.evicted},
         )
 
-    def _judge(self, asked, place, value, values, old: int) -> Fate:
+    def _judge(self, asked, place, value, values, old: int) -> RejoinAction:
         actor, seq = value.stamp.actor, value.stamp.seq
         is_own = actor == self.actor
         others = [name for name in self.members() if name != self.node_id]
@@ -367,7 +375,7 @@ class Member(Replica):
         shared = min((frontiers.get(self.actor, 0) for frontiers in told), default=0)
         same = [s for s in values if s.version_id == value.version_id]
         answers = [other.knows(place, value) for other in asked]
-        known = Known(answers[0], tuple(answers[1:]))
+        known = MemberReports(answers[0], tuple(answers[1:]))
         brought = ReturnedValue(
             is_own=is_own,
             is_old=seq <= old,

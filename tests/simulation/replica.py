@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from cluster.core.config import ReplicationMode
-from cluster.core.copy_sources import awaited
+from cluster.core.copy_sources import pending_sources
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.applied_by_all import CommonProgress, collectable_siblings
 from replication.log.core.applied_sequences import AppliedRanges
@@ -41,7 +41,7 @@ from replication.log.core.envelope import (
     encode_batch,
     encode_results,
 )
-from replication.repair.core.rejoin_decisions import judge
+from replication.repair.core.rejoin_decisions import choose_action
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core import siblings
@@ -67,7 +67,7 @@ def everyone_has(event: ReplicationEvent, stable: VectorClock) -> bool:
     return stable.covers(event.actor, event.seq)
 
 
-def last_write_everywhere(actor: int) -> siblings.Pick:
+def last_write_everywhere(actor: int) -> siblings.PickWinner:
     """Return the strategy of a bucket, which is the same on every node."""
     return siblings.last_write
 
@@ -90,7 +90,7 @@ class Rules:
     counts: Callable = everyone_counts
     trims: Callable = everyone_has
     passed: Callable = min
-    judge: Callable = judge
+    choose_action: Callable = judge
     reviews: bool = True
     refuses: bool = True
     keeps_actor: bool = False

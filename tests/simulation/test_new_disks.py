@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from cluster.core.config import ReplicationMode
-from cluster.core.copy_sources import Awaited
+from cluster.core.copy_sources import PendingSources
 from cluster.core.electorate import majority
 from replication.log.core.applied_sequences import AppliedRanges
 from tests.simulation import aftermath, workloads
@@ -88,13 +88,17 @@ def test_schedules_cover_disk_replacement_scenarios():
 
 def one_is_enough(own_id, member_sets, copied):
     """A new disk counts when one member was copied, which may be behind itself."""
-    return None if copied else Awaited(1, ())
+    return None if copied else PendingSources(1, ())
 
 
 def one_less_than_enough(own_id, member_sets, copied):
     """A majority of the others is asked, though one of the confirmations may be lost."""
     (members,) = member_sets
-    return None if len(copied) >= max(1, len(members) - majority(len(members))) else Awaited(1, ())
+    return (
+        None
+        if len(copied) >= max(1, len(members) - majority(len(members)))
+        else PendingSources(1, ())
+    )
 
 
 MUTANTS = {

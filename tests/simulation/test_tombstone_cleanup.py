@@ -9,7 +9,7 @@ from collections import Counter
 import pytest
 
 from replication.log.core.applied_by_all import CommonProgress
-from replication.repair.core.rejoin_decisions import Fate, judge
+from replication.repair.core.rejoin_decisions import RejoinAction, choose_action
 from rs3gw.storage.core.siblings import winner
 from tests.simulation import aftermath, tales
 from tests.simulation.region import Region, forgetting
@@ -91,7 +91,7 @@ def winner_alone(siblings, is_settled):
 
 def accept_evicted_writes(known, value):
     """What an evicted node brings back goes in."""
-    return Fate.SEND if value.is_own else judge(known, value)
+    return RejoinAction.SEND if value.is_own else choose_action(known, value)
 
 
 MUTANTS = {

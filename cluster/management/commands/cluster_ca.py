@@ -66,7 +66,7 @@ class Command(ReportCommand):
         node_id, days = options["node_id"], options["days"]
         if not NODE_ID.fullmatch(node_id) or not 1 <= days <= DAYS_MAX:
             raise CommandError(f"Enter the name of a node, and 1 to {DAYS_MAX} days.")
-        uri = certificate_names.uri_of(options["region"], node_id)
+        uri = certificate_names.node_uri(options["region"], node_id)
         issued = authority.load(directory).issue(
             [uri], options["host"], days=days, now=clock.utcnow()
         )

@@ -34,7 +34,7 @@ class Command(ReportCommand):
         token = options["token"] or settings.RS3GW_JOIN_TOKEN
         if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
             seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
-            token_join.enter(token, seeds, report=self.progress)
+            token_join.join_with_token(token, seeds, report=self.progress)
             self.progress("Start the node now: rs3gw serve --init, and rs3gw worker.")
             return
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Pick, Sibling, last_write, winner
+from rs3gw.storage.core.siblings import PickWinner, Sibling, last_write, winner
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,7 +125,7 @@ def remote_writers(everyone: Iterable[MemberProgress]) -> frozenset[int]:
 def collectable_siblings(
     siblings: Sequence[Sibling],
     is_settled: Callable[[Sibling], bool],
-    pick: Pick = last_write,
+    pick: PickWinner = last_write,
 ) -> tuple[Sibling, ...]:
     """Return which values of one version can be removed without readers noticing.
 

@@ -17,7 +17,7 @@ from cluster.core import protocol_versions
 from replication.core.events import MalformedEvent, ReplicationEvent, UnknownEventKind
 from replication.core.failure_causes import Cause, reason_text
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Newer
+from rs3gw.storage.core.siblings import ConcurrentWinner
 
 EVENTS_MAX = 500
 DECODED_BYTES_MAX = 32 * 2**20
@@ -77,7 +77,7 @@ class ItemResult:
     seq: int
     code: str
     reason: str = ""
-    newer: Newer | None = None
+    newer: ConcurrentWinner | None = None
 
 
 def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 0) -> bytes:
@@ -193,11 +193,11 @@ def decode_results(data: bytes) -> list[ItemResult]:
         raise MalformedBatch(f"the results are malformed: {error}") from None
 
 
-def _parse_newer(more: Sequence[Any]) -> Newer | None:
+def _parse_newer(more: Sequence[Any]) -> ConcurrentWinner | None:
     # A later release may add values behind these and write null for missing ones.
     if more[0] is None:
         return None
-    return Newer(int(more[0]), *map(VectorClock.from_json, more[1:3]))
+    return ConcurrentWinner(int(more[0]), *map(VectorClock.from_json, more[1:3]))
 
 
 def format_dot_ranges(dots: Iterable[tuple[int, int]]) -> list[str]:

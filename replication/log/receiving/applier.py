@@ -40,7 +40,7 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
 from rs3gw.storage.core.placing import HERE, decided_hlc
-from rs3gw.storage.core.siblings import Dot, Newer, Sibling, Stamp
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -110,7 +110,7 @@ class _BatchState:
         self.gate = gate
         self.sender = sender
         self.is_member = sender.is_member()
-        self.newer: dict[Dot, Newer] = {}
+        self.newer: dict[Dot, ConcurrentWinner] = {}
         self.logged: frozenset[Dot] = frozenset()
         self.written: frozenset[Dot] = frozenset()
         self.may_be_elsewhere: frozenset[Dot] = frozenset()
@@ -153,7 +153,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
 
 
 def _result(
-    event: ReplicationEvent, code: str, reason: str = "", newer: Newer | None = None
+    event: ReplicationEvent, code: str, reason: str = "", newer: ConcurrentWinner | None = None
 ) -> ItemResult:
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
 
@@ -212,7 +212,7 @@ def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> 
     for sha256, size_bytes in entries.event_bodies(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
-            if not rows.is_whole(sha256, inline):
+            if not rows.matches_hash(sha256, inline):
                 return _result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
         if bodies.is_inline(size_bytes):
@@ -360,7 +360,9 @@ def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult
     place = state.places.find(event)
     if place is None:
         return result
-    return replace(result, newer=versions.newer_for(entries.entry_from_event(event, place.bucket)))
+    return replace(
+        result, newer=versions.concurrent_winner_of(entries.entry_from_event(event, place.bucket))
+    )
 
 
 def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None]:
@@ -389,7 +391,7 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     elif (event.actor, event.seq) in state.logged:
         return code, None
     shard = shard_of(event)
-    position = rows.take_position(shard)
+    position = rows.allocate_position(shard)
     if code == "applied" and event.bucket_incarnation in state.places.notifying:
         event = notification_hooks.attach(event, state.places.notifying[event.bucket_incarnation])
     event_log.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
@@ -426,7 +428,7 @@ def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
     version, attribute = entries.attribute_from_event(event)
     if version_attributes.write(version, attribute):
         return "applied"
-    state.newer[event.actor, event.seq] = Newer(
+    state.newer[event.actor, event.seq] = ConcurrentWinner(
         version_attributes.newest_hlc(version), VectorClock()
     )
     return "superseded"
@@ -470,7 +472,9 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
         return "superseded"
     if registers.write(scope, name, value, stamp=stamp, author=author):
         return "applied"
-    state.newer[event.actor, event.seq] = Newer(registers.hlc_of(scope, name), VectorClock())
+    state.newer[event.actor, event.seq] = ConcurrentWinner(
+        registers.hlc_of(scope, name), VectorClock()
+    )
     return "superseded"
 
 

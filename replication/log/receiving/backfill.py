@@ -87,7 +87,7 @@ def _encode_rows(page: Sequence[database.Row]) -> bytes:
 def batch_of(page: Sequence[Entry]) -> Batch:
     """Return entries with their changed attributes as a batch that another node can merge."""
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
-    changed = version_attributes.changed((entry.actor, entry.seq) for entry in page)
+    changed = version_attributes.dots_with_attributes((entry.actor, entry.seq) for entry in page)
     events = tuple(
         entries.event_from_entry(
             entry,
@@ -209,7 +209,7 @@ def merge_page(batch: Batch) -> None:
             continue
         for sha256, _ in entries.event_bodies(event):
             inline = batch.inline_bodies.get(sha256)
-            if inline is not None and rows.is_whole(sha256, inline):
+            if inline is not None and rows.matches_hash(sha256, inline):
                 rows.upsert_inline(sha256, inline)
         versions.merge_copy(entries.entry_from_event(event, place.bucket), may_be_elsewhere=True)
         for attribute in entries.changed_attributes(event):

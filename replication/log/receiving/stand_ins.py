@@ -24,7 +24,7 @@ from rs3gw.common import clock, database, identity
 from rs3gw.storage import clock_shards, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import Attribute
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import STAND_IN, is_away
+from rs3gw.storage.core.placing import STAND_IN, is_removed
 from rs3gw.storage.core.siblings import NO_DOT, Dot, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -145,9 +145,9 @@ def apply(
     if current is None and not is_too_late:
         if row is None:
             return event
-        if is_away(row.placing) and row.placing < entries.placing_of(event):
+        if is_removed(row.placing) and row.placing < entries.placing_of(event):
             return replace(event, payload={**event.payload, MOVES: True})
-        if is_away(row.placing) and PLACED not in event.payload:
+        if is_removed(row.placing) and PLACED not in event.payload:
             # The log repeats a write whose copy a rule has removed since. A job decides about it.
             return StandInResult("duplicate")
     handled = _write_version(event, bucket, siblings, inline, protect)
@@ -164,7 +164,7 @@ def keep_former_copy(event: ReplicationEvent, places: BucketResolver) -> int | N
     if MOVES in event.payload or placing >= STAND_IN:
         return None
     row = _stored_locations([dot]).get(dot)
-    if row is None or is_away(row.placing) or row.placing >= placing:
+    if row is None or is_removed(row.placing) or row.placing >= placing:
         return None
     place = places.find(event)
     is_own = row.origin_region == settings.RS3GW_REGION
@@ -235,7 +235,7 @@ def _store_stand_in(
 ) -> tuple[ReplicationEvent, int, int]:
     """Store the stand-in of a version; return its event, and the shard and position for that."""
     shard = clock_shards.shard_of(bucket.name, event.key)
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     entry, version = _stand_in_entry(event, bucket, stamp), VersionDot(stamp.actor, stamp.seq)
     for change in changes:
         version_attributes.write(version, change)
@@ -271,7 +271,7 @@ def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
 
 def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
     """Refuse a version, because older members would mistake its stand-in for a new write."""
-    if not entries.is_copy(event) or is_away(entries.placing_of(event)):
+    if not entries.is_copy(event) or is_removed(entries.placing_of(event)):
         # A lane goes on. The copy job of the rule reports the version as missing.
         return StandInResult("superseded")
     message = f"it has this version in another place; upgrade {', '.join(old_members)} there"
@@ -290,7 +290,7 @@ def _change_attribute(
     ):
         return StandInResult("superseded")
     shard = clock_shards.shard_of(bucket.name, event.key)
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     payload = {name: value for name, value in checked.payload.items() if name != NOTIFY}
     payload |= {"of_actor": actor, "of_seq": seq, ORIGINAL: _original_reference(event)}
     payload[OF_ORIGINAL] = [stand_in.stamp.actor, stand_in.stamp.seq]

@@ -235,13 +235,13 @@ def negotiated_version(client: cluster_transport.PeerClient) -> int:
     """
     oldest = f"{protocol_versions.OLDEST}-{protocol_versions.OLDEST}"
     versions = cluster_transport.protocol_versions.get(client.address, oldest)
-    version = protocol_versions.agreed(versions)
+    version = protocol_versions.negotiate(versions)
     if not version:
         older = client.address if protocol_versions.is_older(versions) else "this node"
         raise DestinationRefused(
             f"{client.address} supports protocol versions "
-            f"{versions or protocol_versions.FIRST_ONLY}, and "
-            f"this node supports {protocol_versions.own()}: upgrade {older}",
+            f"{versions or protocol_versions.VERSION_1_ONLY}, and "
+            f"this node supports {protocol_versions.supported_range()}: upgrade {older}",
             Outcome.NEEDS_UPGRADE,
         )
     return version

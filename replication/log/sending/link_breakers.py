@@ -301,7 +301,7 @@ def on_member_message(node_id: str) -> None:
 
 def on_member_recovered(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
-    recent_failures.record_answer(node_id)
+    recent_failures.record_response(node_id)
     _probe_member_early(node_id, core.with_early_probe)
 
 

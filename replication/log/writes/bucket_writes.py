@@ -31,8 +31,8 @@ from rs3gw.storage.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
-    HistoryKept,
     InvalidBucketName,
+    ProtectedByHistory,
 )
 from rs3gw.storage.models import Bucket, MultipartUpload
 
@@ -62,7 +62,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
     shard = clock_shards.shard_of(name, "")
 
     def change() -> tuple[Bucket, ReplicationEvent]:
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         existing = selectors.find_bucket(name)
         if existing is not None:
             raise BucketAlreadyOwnedByYou if existing.owner == owner else BucketAlreadyExists
@@ -102,11 +102,13 @@ def delete_bucket(*, bucket: Bucket) -> None:
         # Lock every shard, so that no object is written to the bucket at the same time.
         for other in range(clock_shards.shard_count()):
             rows.observe_clock(other, 0)
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         if not selectors.is_bucket_empty(bucket):
             raise BucketNotEmpty
         if bucket.history:
-            raise HistoryKept("The bucket keeps its history. An operator must turn that off first.")
+            raise ProtectedByHistory(
+                "The bucket keeps its history. An operator must turn that off first."
+            )
         seen = bucket_state.delete_context_for(bucket)
         if seen is None:
             raise BucketStillFilling
@@ -200,7 +202,7 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
 
     def change(above_hlc: int = 0) -> ReplicationEvent:
         rows.observe_clock(shard, above_hlc)
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         registers.write(setting_scope(bucket), name, value, stamp=stamp, author=author)
         kind = delete_kind if value is None else put_kind
         payload: dict[str, object] = {"author": author}

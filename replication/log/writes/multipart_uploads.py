@@ -36,9 +36,9 @@ from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
 from rs3gw.storage import blobs, commit, rows, selectors, uploads
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
-from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
-from rs3gw.storage.errors import InvalidPart, NodesMissing, NoSuchUpload
+from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 
 ENDED_RETENTION = timedelta(days=1)
@@ -187,7 +187,7 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
                 return _save_row(answer["upload"])
             is_home_down |= answer is None and node.node_id == home
     if is_home_down:
-        raise NodesMissing(
+        raise NodesUnreachable(
             f"The upload was started on the node {home}, which does not answer now. Retry when "
             "that node is back."
         )
@@ -205,7 +205,7 @@ def _save_row(record: Json) -> MultipartUpload:
             key=record["key"],
             headers=headers,
             owner=record["owner"],
-            conditions=uploads.conditions_in(record["headers"]),
+            conditions=uploads.stored_conditions(record["headers"]),
             **_checksum_of(record),
         ),
         upload_id=record["upload_id"],
@@ -273,7 +273,7 @@ def choose_parts(gathered: MergedUpload, named: Sequence[tuple[int, str]]) -> tu
     except InvalidPart:
         if gathered.is_whole:
             raise
-        raise NodesMissing from None
+        raise NodesUnreachable from None
 
 
 def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
@@ -284,7 +284,7 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
         StorageFull: This node's disk is full.
     """
     for part in parts:
-        stored_bytes = sealed_size(part.size_bytes) if is_sealed else part.size_bytes
+        stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
         if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
         body = blobs.stage_stored(
@@ -309,7 +309,7 @@ def _announce_ended(upload_id: str) -> None:
     reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
     unreached = [node.node_id for node in nodes if node.node_id not in reached]
     if not ended.is_confirmed or unreached != ended.untold:
-        uploads.settle_ended(upload_id, untold=unreached)
+        uploads.mark_confirmed(upload_id, untold=unreached)
 
 
 def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
@@ -322,7 +322,7 @@ def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> Non
 def delete_stale_uploads() -> None:
     """Delete old uploads that have ended elsewhere without this node being notified."""
     now = clock.utcnow()
-    uploads.forget_ended(before=now - ENDED_RETENTION)
+    uploads.delete_old_outcomes(before=now - ENDED_RETENTION)
     by_id = {node.node_id: node for node in _other_members()}
     for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
         home = by_id.get(ids.node_of_upload(upload.upload_id))
@@ -490,7 +490,7 @@ def abort_upload(*, upload: MultipartUpload) -> None:
 def replicate_completed_uploads() -> None:
     """Replicate completed objects to enough nodes, and notify members that missed the end."""
     after = 0
-    while pending := uploads.unsettled(after=after, limit=PAGE_ROWS):
+    while pending := uploads.pending_outcomes(after=after, limit=PAGE_ROWS):
         after = pending[-1].pk
         for ended in pending:
             if ended.is_confirmed or _retry_replication(ended):

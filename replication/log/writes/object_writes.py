@@ -32,16 +32,16 @@ from rs3gw.storage import (
     versions,
 )
 from rs3gw.storage.blobs import StagedBody
-from rs3gw.storage.core.attribute_merging import Attribute, applied
+from rs3gw.storage.core.attribute_merging import Attribute, apply_attributes
 from rs3gw.storage.core.objects import (
     MODIFIED_MS,
     NO_HEADERS,
     NULL_VERSION,
     Entry,
     ObjectHeaders,
-    Settlement,
+    ResolvedConflict,
 )
-from rs3gw.storage.core.siblings import Dot, Newer, is_followed
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, is_superseded
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -140,7 +140,7 @@ def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: 
 
     def make(current: Bucket) -> Entry:
         check(current)
-        entry = _new_entry(current, source.key, source.headers, settles=Settlement(by=author))
+        entry = _new_entry(current, source.key, source.headers, settles=ResolvedConflict(by=author))
         if source.is_tombstone or source.is_delete_marker:
             entry.is_delete_marker = bool(current.versioning)
             entry.is_tombstone = not current.versioning
@@ -186,7 +186,7 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)
         for entry in make(current):
-            stamp, position = rows.take_stamp(shard, clock.now_ms())
+            stamp, position = rows.allocate_stamp(shard, clock.now_ms())
             entry.row_id, entry.bucket_id = None, current.id
             entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
             stored = versions.write_entry(entry, stamp=stamp, inline=None if events else inline)
@@ -353,7 +353,7 @@ def _store_deletes(
             delete.result = error
             continue
         # A refused delete must not take a number: other nodes would wait for it.
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
         done.append((delete, stored, _append_to_log(stored, current, shard, position)))
     return done
@@ -441,16 +441,16 @@ class _UnconfirmedWrite:
     shard: int
     entry: Entry
 
-    def restamp(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
+    def restamp(self, newer: ConcurrentWinner, dots: Collection[Dot]) -> ReplicationEvent | None:
         """Store the write again, with a later timestamp than another node's newer value."""
 
         def change() -> tuple[Entry, ReplicationEvent | None]:
             rows.observe_clock(self.shard, newer.hlc)
             current = current_bucket(self.bucket)
             # A write whose writer had seen this version must not be undone.
-            if is_followed(rows.read_siblings(current.id, self.entry.key), dots):
+            if is_superseded(rows.read_siblings(current.id, self.entry.key), dots):
                 return self.entry, None
-            stamp, position = rows.take_stamp(self.shard, clock.now_ms())
+            stamp, position = rows.allocate_stamp(self.shard, clock.now_ms())
             entry = replace(self.entry, bucket_id=current.id, row_id=None)
             stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
             return stored, _append_to_log(stored, current, self.shard, position)
@@ -497,7 +497,7 @@ def set_attribute(
 
     def change(above_hlc: int = 0) -> tuple[Entry, ReplicationEvent]:
         rows.observe_clock(shard, above_hlc)
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         current = current_bucket(bucket)
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)
@@ -505,7 +505,7 @@ def set_attribute(
         if entry is None:
             raise NoSuchKey
         attribute = Attribute(name, value(entry), stamp)
-        changed = replace(entry, headers=applied(entry.headers, [attribute]))
+        changed = replace(entry, headers=apply_attributes(entry.headers, [attribute]))
         version_attributes.write(VersionDot(entry.actor, entry.seq), attribute)
         event = attribute_event(
             changed,
@@ -520,7 +520,7 @@ def set_attribute(
         event_log.append(event, shard=shard, position=position)
         return changed, event
 
-    def restamp(newer: Newer, _: object) -> ReplicationEvent:
+    def restamp(newer: ConcurrentWinner, _: object) -> ReplicationEvent:
         return commit.run(lambda: change(newer.hlc))[1]
 
     entry, event = commit.run(change)

@@ -28,7 +28,7 @@ from replication.log.core.consistency_levels import AckTracker
 from replication.log.sending import deliveries, event_transport, link_breakers
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
-from rs3gw.storage.core.siblings import Dot, Newer
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 
 logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
@@ -62,7 +62,7 @@ class PendingWrite:
     takers: Mapping[str, Collection[str]] = field(default_factory=dict)
     can_be_overtaken: bool = False
     dots: Collection[Dot] = ()
-    newer: Newer | None = None
+    newer: ConcurrentWinner | None = None
     counts_majorities: bool = False
     sent_at: float = 0.0
     _changed: threading.Condition = field(default_factory=threading.Condition)
@@ -108,7 +108,7 @@ class PendingWrite:
             self._confirmed.difference_update(self._with_new_disk)
             self._changed.notify_all()
 
-    def record_newer(self, node_id: str, newer: Newer) -> None:
+    def record_newer(self, node_id: str, newer: ConcurrentWinner) -> None:
         """Record that a member has the write but serves a newer value."""
         if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
             self.confirm(node_id)
@@ -117,7 +117,7 @@ class PendingWrite:
             self._showing_newer.add(node_id)
             before = self.newer or newer
             hlc = max(before.hlc, newer.hlc)
-            self.newer = Newer(hlc, before.context.merge(newer.context))
+            self.newer = ConcurrentWinner(hlc, before.context.merge(newer.context))
             self._changed.notify_all()
 
     def accept_newer(self) -> None:

@@ -29,7 +29,7 @@ def put_register(
     kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
 
     def change() -> ReplicationEvent:
-        stamp, position = rows.take_stamp(CONTROL_SHARD, clock.now_ms())
+        stamp, position = rows.allocate_stamp(CONTROL_SHARD, clock.now_ms())
         registers.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
         event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")

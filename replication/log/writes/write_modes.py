@@ -22,13 +22,13 @@ from replication.log.status.selectors import replication_stats
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
-from rs3gw.storage.core.siblings import Dot, Newer
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
 MEMBERS_WAIT_SECONDS = 3.0
 
-Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
+Restamp = Callable[[ConcurrentWinner, Collection[Dot]], ReplicationEvent | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ def require_writable() -> None:
     Raises:
         WriteRefused: The message says what to do.
     """
-    reason = cluster_selectors.closed_because()
+    reason = cluster_selectors.write_refusal_reason()
     if reason:
         raise WriteRefused(reason)
 

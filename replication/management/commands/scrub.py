@@ -49,7 +49,7 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["give_up_entries"]:
-            removed = index_repair.give_up()
+            removed = index_repair.delete_unrepairable_rows()
             self.show(
                 {"removed_entries": removed}, [f"{removed} damaged index entries were removed"]
             )
@@ -70,7 +70,7 @@ def _run_to_completion(job: HealingJob) -> None:
         if turn is None:
             raise CommandError("The worker is running the scrub now, and continues by itself.")
         try:
-            scrub.read_all(turn, tranquility=0.0)
+            scrub.run_scrub(turn, tranquility=0.0)
         finally:
             turn.release()
 

@@ -31,7 +31,7 @@ from replication.regions.region_endpoints import STRATEGY, StrategyQuery
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflict_strategies, conflicts, selectors
-from rs3gw.storage.core.conflict_preferences import choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import parse_rule, preferred_index
 from rs3gw.storage.core.conflict_winner import Strategy, make_strategy, parse_strategy
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import Entry
@@ -58,7 +58,7 @@ def check_strategy(kind: str, resolver: str = "", version: str = "") -> Strategy
         BadStrategy, BadRule: There is no such strategy, or the rule cannot be read.
         UnknownResolver: This node has no such function, or refuses it.
     """
-    return conflict_strategies.checked(make_strategy(kind, resolver, version))
+    return conflict_strategies.validate_strategy(make_strategy(kind, resolver, version))
 
 
 def save_strategy(
@@ -133,7 +133,7 @@ def choose_value(record: ConflictRecord, wanted: str) -> ConflictValue:
         if str(value) == wanted:
             return value
     candidates = [conflict_strategies.candidate_of(read_value(value)) for value in values]
-    return values[choose(parse_rule(wanted), candidates)]
+    return values[preferred_index(parse_rule(wanted), candidates)]
 
 
 def read_value(value: ConflictValue) -> Entry:

@@ -31,7 +31,7 @@ from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import is_away
+from rs3gw.storage.core.placing import is_removed
 from rs3gw.storage.core.siblings import Sibling
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -162,7 +162,7 @@ def _items_written_by(
 ) -> Iterator[tuple[Item, Entry]]:
     """Yield a region's writes in a page, up to the span's cut-off time, with their versions."""
     for entry in page.entries:
-        if not span.since_hlc <= entry.hlc <= span.through_hlc or is_away(entry.placing):
+        if not span.since_hlc <= entry.hlc <= span.through_hlc or is_removed(entry.placing):
             continue
         is_theirs = asker.wrote(entry)
         if is_theirs:
@@ -184,7 +184,7 @@ def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> 
         if places.get(dot) == (bucket.pk, item.key):
             return dot
         values = siblings_of(item.key)
-        same = (s for s in values if (s.stamp.actor, s.stamp.seq) == dot and not s.is_away)
+        same = (s for s in values if (s.stamp.actor, s.stamp.seq) == dot and not s.is_removed)
         return next((sibling.row_dot for sibling in same), None)
 
     lacking: set[Item] = set()

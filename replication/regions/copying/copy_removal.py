@@ -89,7 +89,7 @@ def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
     values = rows.read_siblings(bucket.pk, item.key)
     if any(value.version_id == item.version_id for value in values):
         return None
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     entry = Entry(
         bucket_id=bucket.pk,
         key=item.key,

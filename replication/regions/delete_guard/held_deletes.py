@@ -178,7 +178,7 @@ def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
     if best is None:
         return False
     [entry] = rows.read_entries([best.row_id])
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)

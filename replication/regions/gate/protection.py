@@ -16,7 +16,7 @@ from rs3gw.common import clock, database
 from rs3gw.storage import past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import is_away
+from rs3gw.storage.core.placing import is_removed
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
 from rs3gw.storage.core.version_at_time import needed_versions
 from rs3gw.storage.models import Bucket
@@ -33,7 +33,7 @@ _NEEDS_VERSIONING = "Turn on versioning at the source, and write the object agai
 
 def protection_reason(bucket: Bucket, entry: Entry) -> str:
     """Describe the protection of a version against deletes; "" if it has none."""
-    if entry.is_tombstone or is_away(entry.placing):
+    if entry.is_tombstone or is_removed(entry.placing):
         return ""
     if lock := locks.describe_lock(entry.headers.lock, _now_iso()):
         return lock
@@ -93,7 +93,7 @@ def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
     The source deletes such a version only for a caller who may end its retention.
     """
     lock = old.headers.lock
-    is_delete = change.is_tombstone and not is_away(change.placing)
+    is_delete = change.is_tombstone and not is_removed(change.placing)
     if (
         not is_delete
         or not locks.is_retained(lock, _now_iso())
@@ -136,7 +136,7 @@ def _replaced_siblings(siblings: Sequence[Sibling], entry: Entry) -> Sequence[Si
     if result.outcome != "applied":
         return ()
     # A copy that a rule removes hides no concurrent write.
-    return result.dropped if change.is_away else same
+    return result.dropped if change.is_removed else same
 
 
 def _has_same_bytes(old: Entry, new: Entry) -> bool:
@@ -146,7 +146,7 @@ def _has_same_bytes(old: Entry, new: Entry) -> bool:
 def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
     message = f"{protection} protects it"
     is_shown = not change.is_tombstone or old.is_latest
-    if old.version_id == NULL_VERSION and is_shown and not is_away(change.placing):
+    if old.version_id == NULL_VERSION and is_shown and not is_removed(change.placing):
         return Refusal("parked", Cause.LOCKED, f"{message}. {_NEEDS_VERSIONING}")
     if protection == _HISTORY:
         # Keeping what the source deletes is the purpose of history, so the sender need not act.
@@ -223,7 +223,7 @@ def _is_stored(version: VersionDot) -> bool:
 
 
 def _versions_kept_by_history(bucket: Bucket, key: str) -> set[str]:
-    oldest_hlc = past_versions.last_hlc(past_versions.oldest_kept(bucket))
+    oldest_hlc = past_versions.last_hlc(past_versions.retention_start(bucket))
     return needed_versions(rows.read_siblings(bucket.pk, key), oldest_hlc)
 
 

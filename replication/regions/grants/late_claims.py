@@ -24,7 +24,7 @@ def withdraw_late_claims() -> None:
     claims = grant_rows.claims()
     rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
     for claimed in claims.filter(Exists(rivals), unsent=Unsent.NOTHING):
-        if endpoint_buckets.is_losing_claim(claimed) and not cluster.closed_because():
+        if endpoint_buckets.is_losing_claim(claimed) and not cluster.write_refusal_reason():
             _withdraw_claim(claimed)
 
 

@@ -33,7 +33,7 @@ def entries_of(bucket: Bucket, key: str, version_id: str | None = None) -> list[
     """Return all values of a key, or of one of its versions, with tombstones."""
     siblings = rows.read_siblings(bucket.pk, key)
     ids = [one.row_id for one in siblings if version_id in (None, one.version_id)]
-    step = selectors.KEYS_AT_ONCE
+    step = selectors.KEYS_PER_BATCH
     return [e for at in range(0, len(ids), step) for e in rows.read_entries(ids[at : at + step])]
 
 

@@ -25,7 +25,7 @@ from replication.log.sending.throttling import TransferInterrupted
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of
-from rs3gw.storage.errors import BodyBroken, BodyMissing, BodySealed, EntryDamaged
+from rs3gw.storage.errors import BodyMissing, BodyUndecryptable, EncryptionKeyRequired, EntryDamaged
 
 logger = logging.getLogger(__name__)
 BUSY_SECONDS = 1.0
@@ -184,9 +184,9 @@ def result_for_error(error: Exception) -> KeyResult | None:
             return KeyResult("retry", reason_text(cause, error))
     if isinstance(error, EventRefused):
         return KeyResult("parked", reason_text(error.cause, error.message))
-    if isinstance(error, BodySealed | SealError):
+    if isinstance(error, EncryptionKeyRequired | SealError):
         return KeyResult("parked", reason_text(Cause.SEALED))
-    if isinstance(error, BodyBroken):
+    if isinstance(error, BodyUndecryptable):
         return KeyResult("parked", reason_text(Cause.BODY_BROKEN))
     # An unexpected error with one key must not stop the others.
     logger.error("a key cannot be sent", exc_info=error)

@@ -21,7 +21,7 @@ from rs3gw.common.s3_client.multipart_upload import MultipartUpload
 from rs3gw.storage import endpoint_features
 from rs3gw.storage.core.capabilities import METADATA_BYTES, Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.upload_check import Content, difference
+from rs3gw.storage.core.upload_check import Content, describe_mismatch
 
 CANARY_KEY = "rs3gw-connection-test"
 CANARY = b"canary"
@@ -152,7 +152,9 @@ class FeatureTests:
             part, whole = self._upload([CANARY], "part-tag", **encrypted)
         finally:
             self.clean_up()
-        is_whole_plain = not difference(Content(etag=multipart_etag([md5])), Content(etag=whole))
+        is_whole_plain = not describe_mismatch(
+            Content(etag=multipart_etag([md5])), Content(etag=whole)
+        )
         return [tag.strip('"'), part, is_whole_plain] != [md5, md5, True]
 
     def uneven_parts(self) -> None:
@@ -194,7 +196,7 @@ class KnownCapabilities:
 
     def learn(self, **detected: Any) -> None:
         """Store capabilities that a response has revealed."""
-        self.known = endpoint_features.learn(self._endpoint, **detected)
+        self.known = endpoint_features.update_capabilities(self._endpoint, **detected)
 
     def retry_with_detection(self, bucket: str, attempt: Callable[[], T]) -> T:
         """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
@@ -247,4 +249,4 @@ class KnownCapabilities:
     def note_opaque_tags(self, bucket: str) -> None:
         """Store that the ETags in a bucket are not MD5 sums."""
         if bucket not in self.known.opaque_tag_buckets:
-            self.known = endpoint_features.note_opaque_tags(self._endpoint, bucket)
+            self.known = endpoint_features.record_opaque_etags(self._endpoint, bucket)

@@ -61,7 +61,7 @@ from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import key_context
-from rs3gw.storage.core.upload_check import difference
+from rs3gw.storage.core.upload_check import describe_mismatch
 from rs3gw.storage.models import Bucket, ClockShard
 
 # If a claim is older than this, another node may have claimed the key.
@@ -337,11 +337,11 @@ def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) 
         return True
     sent = resumable_uploads.unconfirmed_content(remote, identity) or head.mark.content
     sent = sent or expected_content(entry, rule, identity.shape)
-    if not difference(sent, head.content):
+    if not describe_mismatch(sent, head.content):
         return True
     if not remote.features.has_opaque_etags(remote.bucket, head.encryption):
         return False
-    return not difference(sent, replace(head.content, etag=""))
+    return not describe_mismatch(sent, replace(head.content, etag=""))
 
 
 def _is_known(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:

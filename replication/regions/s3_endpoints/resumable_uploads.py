@@ -33,7 +33,7 @@ from rs3gw.common.s3_client.error_responses import is_upload_missing
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.upload_check import Content, difference, is_proved
+from rs3gw.storage.core.upload_check import Content, describe_mismatch, hashes_match
 
 # Smaller bodies are read into memory once, for the signature and for sending.
 WHOLE_BYTES_MAX = 2**20
@@ -89,7 +89,7 @@ def _needs_sha256(remote: RemoteKey) -> bool:
 
 def _confirm_stored(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
     """Raise `NotStored` unless the response, or else a HEAD request, matches what was sent."""
-    if not is_proved(sent, _check_content(remote, sent, answer)):
+    if not hashes_match(sent, _check_content(remote, sent, answer)):
         _check_content(remote, sent, remote.client.head_object(**remote.named()))
 
 
@@ -99,10 +99,10 @@ def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) 
     if encryption not in PLAIN_ENCRYPTIONS:
         remote.features.note_opaque_tags(remote.bucket)
     reported = _reported_content(remote, answer)
-    problem = difference(sent, reported)
+    problem = describe_mismatch(sent, reported)
     if problem and reported.etag and remote.features.has_opaque_etags(remote.bucket, encryption):
         reported = _reported_content(remote, answer)
-        problem = difference(sent, reported)
+        problem = describe_mismatch(sent, reported)
     if problem:
         raise NotStored(f"{remote.bucket}/{remote.key} was stored with different data: {problem}")
     return reported

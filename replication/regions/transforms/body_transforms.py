@@ -27,7 +27,7 @@ from replication.regions.transforms.core.event_rewriting import Step
 from rs3gw.common import database
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, rows, version_attributes
-from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
@@ -167,7 +167,7 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     }
     for name in ("parts", "checksums", "checksum_type"):
         payload.pop(name, None)
-    stored_bytes = sealed_size(staged.size_bytes) if encryption else staged.size_bytes
+    stored_bytes = encrypted_size(staged.size_bytes) if encryption else staged.size_bytes
     return replace(
         event, payload=payload, body_sha256=staged.sha256_hex, body_size_bytes=stored_bytes
     )

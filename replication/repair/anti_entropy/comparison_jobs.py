@@ -61,14 +61,14 @@ def open_comparisons() -> QuerySet[Comparison]:
     return Comparison.objects.filter(state__in=OPEN_STATES).order_by("pk")
 
 
-def start_by_schedule(rng: random.Random) -> None:
+def start_scheduled(rng: random.Random) -> None:
     """Start a comparison with one random node that is alive, unless one is open."""
     alive = [n.node_id for n in _peers() if n.liveness == Liveness.ALIVE]
     if alive and not open_comparisons().exists():
         start(peer=rng.choice(sorted(alive)), author=SCHEDULE)
 
 
-def why_tombstones_stay() -> str:
+def tombstone_cleanup_blocker() -> str:
     """Return why tombstones must be kept now; "" if they can be cleaned up.
 
     A comparison could bring a deleted object back, even while it stops after a pause or cancel.
@@ -77,7 +77,7 @@ def why_tombstones_stay() -> str:
     return "indexes are being compared" if is_running else ""
 
 
-def work() -> None:
+def run_open_jobs() -> None:
     run_jobs(open_comparisons())
     prune_finished_jobs(Comparison.objects.all(), KEPT_MAX)
 

@@ -39,18 +39,18 @@ from replication.log.status import member_progress
 from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor
 from replication.repair import index_repair
-from replication.repair.core.missing_changes import have_applied, highest_applied
+from replication.repair.core.missing_changes import highest_applied, members_caught_up
 from rs3gw.common import clock, identity, ids, process_state
 
 logger = logging.getLogger(__name__)
 
 Frontiers = Mapping[int, int]
 LEAVE_SECONDS_MAX = 600.0
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 
 
 @dataclass(slots=True)
-class GapWatch:
+class GapTracker:
     """Tracks since when this node lacks changes of a writer that a member has."""
 
     _since: dict[int, float] = field(default_factory=dict)
@@ -85,13 +85,13 @@ class GapWatch:
                 if now - since >= grace_seconds
             )
 
-    def progressed(self, actor: int) -> None:
+    def reset_grace_period(self, actor: int) -> None:
         """Restart a writer's grace period."""
         with self._lock:
             self._since.pop(actor, None)
 
 
-watch = process_state.resettable(GapWatch())
+gap_tracker = process_state.resettable(GapTracker())
 
 
 def close_gaps() -> int:
@@ -103,17 +103,17 @@ def close_gaps() -> int:
             known[node.node_id] = event_transport.read_frontiers(node)
         except transport.PeerError as error:
             logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
-    _check_hand_over(known)
-    overdue = watch.overdue(
+    _update_handover_state(known)
+    overdue = gap_tracker.overdue(
         frontiers(), known, now=clock.monotonic(), grace_seconds=settings.RS3GW_GAP_GRACE_SECONDS
     )
     by_id = {node.node_id: node for node in peers}
     count = 0
     for actor, node_id in overdue:
         if not _is_writer_up(actor, peers, known):
-            _join_control(by_id[node_id])
-            count += _pull(actor, by_id[node_id], known[node_id][actor])
-            watch.progressed(actor)
+            _merge_registers_from(by_id[node_id])
+            count += _pull_writer_entries(actor, by_id[node_id], known[node_id][actor])
+            gap_tracker.reset_grace_period(actor)
     return count
 
 
@@ -127,10 +127,10 @@ def fetch_missing(node: NodeInfo) -> int:
     """
     highest = event_transport.read_frontiers(node, is_highest=True)
     known = event_transport.read_frontiers(node)
-    _join_control(node)
+    _merge_registers_from(node)
     own = frontiers()
     lacking = sorted(actor for actor, seq in highest.items() if seq > own.get(actor, 0))
-    return sum(_pull(actor, node, known.get(actor, 0)) for actor in lacking)
+    return sum(_pull_writer_entries(actor, node, known.get(actor, 0)) for actor in lacking)
 
 
 def _is_writer_up(
@@ -143,12 +143,12 @@ def _is_writer_up(
     )
 
 
-def _join_control(node: NodeInfo) -> None:
+def _merge_registers_from(node: NodeInfo) -> None:
     snapshot = call(node, READ_REGISTERS, RegisterQuery())
     backfill.merge_control_snapshot(snapshot)
 
 
-def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
+def _pull_writer_entries(actor: int, node: NodeInfo, frontier: int) -> int:
     """Merge what a member has of a writer's changes: all up to `frontier`, and maybe later ones."""
     after_seq = frontiers().get(actor, 0)
     after, count = 0, 0
@@ -157,7 +157,7 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
         batch = call(node, ENTRIES_BY_WRITER.parsed_by(decode_batch), query)
         if not batch.through:
             break
-        index_repair.join(batch)
+        index_repair.merge_with_repair(batch)
         after, count = batch.through[0], count + len(batch.events)
     backfill.adopt_frontiers({str(actor): frontier})
     logger.info(
@@ -167,7 +167,7 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
 
 
 @dataclass(slots=True)
-class _HandOver:
+class _HandoverState:
     """The state of a membership change.
 
     Attributes:
@@ -184,7 +184,7 @@ class _HandOver:
     done: Electorate | None = None
 
 
-_hand_over = _HandOver()
+_hand_over = _HandoverState()
 
 
 @process_state.on_reset
@@ -203,7 +203,7 @@ def is_handed_over(electorate: Electorate) -> bool:
         return _hand_over.done == electorate
 
 
-def _check_hand_over(known: Mapping[str, Frontiers]) -> None:
+def _update_handover_state(known: Mapping[str, Frontiers]) -> None:
     """Note how far this node and the members that answered are, if `is_handed_over` was asked."""
     with _hand_over.lock:
         wanted = _hand_over.wanted
@@ -218,12 +218,12 @@ def _check_hand_over(known: Mapping[str, Frontiers]) -> None:
             if len(before.intersection(reported)) < needed:
                 return
             _hand_over.marked, _hand_over.mark = wanted, highest_applied(reported.values())
-        caught_up = wanted.current & have_applied(_hand_over.mark, reported)
+        caught_up = wanted.current & members_caught_up(_hand_over.mark, reported)
         if len(caught_up) >= majority(len(wanted.current)):
             _hand_over.done = wanted
 
 
-def hand_over(progress: LeaveProgress) -> None:
+def wait_for_handover(progress: LeaveProgress) -> None:
     """Wait until a majority of the others has all that this node has applied, before it leaves.
 
     Raises:
@@ -235,7 +235,7 @@ def hand_over(progress: LeaveProgress) -> None:
     while True:
         peers = cluster_selectors.registered_peers()
         needed = majority(len(peers)) if peers else 0
-        done = len(have_applied(mark, {peer.node_id: _frontiers_of(peer) for peer in peers}))
+        done = len(members_caught_up(mark, {peer.node_id: _frontiers_of(peer) for peer in peers}))
         progress.report("waiting until the other nodes have all changes", min(done, needed), needed)
         if done >= needed:
             return
@@ -244,7 +244,7 @@ def hand_over(progress: LeaveProgress) -> None:
                 "Less than half of the other nodes have all of this node's changes; this node "
                 "stays until they do."
             )
-        clock.sleep(LOOK_SECONDS)
+        clock.sleep(POLL_SECONDS)
 
 
 def _frontiers_of(node: NodeInfo) -> Frontiers:

@@ -31,16 +31,16 @@ from replication.log.status.selectors import frontiers
 from replication.models import Comparison
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_queries
-from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, Question
-from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing
+from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, IndexQuery
+from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing_ranges
 from rs3gw.common import clock, hlc
 
 T = TypeVar("T")
 Answer = TypeVar("Answer")
 TIMEOUT_SECONDS = 120.0
-DOTS_AT_ONCE = 200
-SUSPECTS_AT_ONCE = 10_000
-SECOND_LOOK_SECONDS = 1.0
+DOTS_PER_BATCH = 200
+SUSPECTS_PER_BATCH = 10_000
+RECHECK_DELAY_SECONDS = 1.0
 SUMS_WAIT_SECONDS_MAX = 1800.0
 
 
@@ -87,24 +87,24 @@ class _Comparer:
     def _call(self, endpoint: Endpoint[T, Answer], request: T) -> Answer:
         return call(self._node, endpoint, request, timeout_seconds=TIMEOUT_SECONDS)
 
-    def _ask_both(self, **fields: Any) -> tuple[Any, Any]:
+    def _query_both_nodes(self, **fields: Any) -> tuple[Any, Any]:
         """Return this node's answer to a question, and the other node's."""
         self._progress()
         fields["through"] = self._through
         there = self._call(DIGEST, fields)
-        return index_queries.answer(Question(**fields)), there
+        return index_queries.run_query(IndexQuery(**fields)), there
 
     def _compare_control(self) -> bool:
         """Return whether registers and buckets are the same, after a repair if one is allowed."""
-        here, there = self._ask_both(bucket=CONTROL)
+        here, there = self._query_both_nodes(bucket=CONTROL)
         if here != there:
-            clock.sleep(SECOND_LOOK_SECONDS)
-            here, there = self._ask_both(bucket=CONTROL)
+            clock.sleep(RECHECK_DELAY_SECONDS)
+            here, there = self._query_both_nodes(bucket=CONTROL)
         if here != there and self._repairs_max:
             snapshot = self._call(READ_REGISTERS, RegisterQuery())
             backfill.merge_control_snapshot(snapshot)
             self._call(MERGE_REGISTERS, backfill.control_snapshot())
-            here, there = self._ask_both(bucket=CONTROL)
+            here, there = self._query_both_nodes(bucket=CONTROL)
         return bool(here == there)
 
     def _differing_sections(self) -> list[Range] | None:
@@ -112,17 +112,17 @@ class _Comparer:
         ends_at = clock.monotonic() + SUMS_WAIT_SECONDS_MAX
         while True:
             # An earlier release sees only `bucket`, and answers that without reading its index.
-            here, there = self._ask_both(bucket=CONTROL, wants_sections=True)
+            here, there = self._query_both_nodes(bucket=CONTROL, wants_sections=True)
             self._job.last_error = ""
             if "sums" not in there:
                 return None
             if here["sums"] is not None and there["sums"] is not None:
-                return differing(here["sums"], there["sums"])
+                return differing_ranges(here["sums"], there["sums"])
             node = "This node" if here["sums"] is None else self._job.peer
             self._job.last_error = f"{node} is still computing the sums of its index."
             if clock.monotonic() >= ends_at:
                 raise ControlError(f"{self._job.last_error} Compare again later.")
-            clock.sleep(SECOND_LOOK_SECONDS)
+            clock.sleep(RECHECK_DELAY_SECONDS)
 
     def _compare_sections(self, sections: Sequence[Range]) -> None:
         for number, chunk in enumerate(_chunks(sections, RANGES_MAX)):
@@ -130,23 +130,23 @@ class _Comparer:
             spans = self._differing_spans(chunk)
             if len(spans) > RANGES_MAX:
                 # Under load most of them differ only by changes that are in transit.
-                clock.sleep(SECOND_LOOK_SECONDS)
+                clock.sleep(RECHECK_DELAY_SECONDS)
                 spans &= self._differing_spans(chunk)
             self._compare_spans(sorted(spans))
 
     def _differing_spans(self, sections: Sequence[Range]) -> set[Range]:
-        here, there = self._ask_both(sections=sections)
-        return set(differing(here["sums"], there["sums"]))
+        here, there = self._query_both_nodes(sections=sections)
+        return set(differing_ranges(here["sums"], there["sums"]))
 
     def _compare_spans(self, spans: Sequence[Range]) -> None:
         suspects: dict[str, set[str]] = defaultdict(set)
         read: list[Range] = []
         for chunk in _chunks(spans, RANGES_MAX):
-            here, there = self._ask_both(bucket=self._job.bucket, spans=chunk)
+            here, there = self._query_both_nodes(bucket=self._job.bucket, spans=chunk)
             for bucket, key, *_ in set(here["items"]) ^ set(map(tuple, there["items"])):
                 suspects[bucket].add(key)
             read += chunk
-            if chunk[-1] == spans[-1] or sum(map(len, suspects.values())) >= SUSPECTS_AT_ONCE:
+            if chunk[-1] == spans[-1] or sum(map(len, suspects.values())) >= SUSPECTS_PER_BATCH:
                 self._confirm_and_repair(
                     [
                         {"bucket": bucket, "keys": keys}
@@ -160,13 +160,15 @@ class _Comparer:
 
     def _compare_leaves(self) -> None:
         """Compare with a node of an earlier release. Both nodes read their whole index."""
-        here, there = (answer["buckets"] for answer in self._ask_both(bucket=self._job.bucket))
+        here, there = (
+            answer["buckets"] for answer in self._query_both_nodes(bucket=self._job.bucket)
+        )
         names = sorted(here.keys() | there.keys())
         self._job.total = len(names)
         for done, name in enumerate(names):
             self._job.done = done
             if here.get(name) != there.get(name):
-                both = self._ask_both(bucket=name, wants_leaves=True)
+                both = self._query_both_nodes(bucket=name, wants_leaves=True)
                 ours, theirs = (digest.digest_from_json(answer["leaves"]) for answer in both)
                 leaves = _chunks(ours.differing(theirs), RANGES_MAX)
                 self._confirm_and_repair([{"bucket": name, "items": chunk} for chunk in leaves])
@@ -176,13 +178,13 @@ class _Comparer:
         job = self._job
         suspects = [(asked, found) for asked in questions if (found := self._differences(asked))]
         if suspects:
-            clock.sleep(SECOND_LOOK_SECONDS)
+            clock.sleep(RECHECK_DELAY_SECONDS)
         for question, first in suspects:
             lasting = sorted(first & self._differences(question), key=lambda one: one.key)
             for difference in lasting:
                 job.note_difference(difference.cause, question["bucket"], difference.key)
             chosen = lasting[: max(0, self._repairs_max - job.keys_repaired)]
-            for chunk in _chunks(chosen, DOTS_AT_ONCE):
+            for chunk in _chunks(chosen, DOTS_PER_BATCH):
                 self._repair(chunk)
             job.keys_in_flight += len(first) - len(lasting)
             job.keys_differing += len(lasting)
@@ -192,7 +194,9 @@ class _Comparer:
     def _differences(self, question: Mapping[str, Any]) -> set[Difference]:
         """Return differing keys, except forgotten deletes and keys that an earlier span showed."""
         applied_there, applied_here = read_frontiers(self._node), frontiers()
-        here, there = ([Item(*row) for row in one["items"]] for one in self._ask_both(**question))
+        here, there = (
+            [Item(*row) for row in one["items"]] for one in self._query_both_nodes(**question)
+        )
         unequal = digest.compare(
             here, there, applied_here=applied_here, applied_there=applied_there
         )
@@ -209,11 +213,11 @@ class _Comparer:
         wanted = sorted({(item.actor, item.seq) for one in differences for item in one.only_there})
         # This node may have the entry in a damaged row, under another key.
         index_repair.repair_dots(wanted)
-        for dots in _chunks(wanted, DOTS_AT_ONCE):
+        for dots in _chunks(wanted, DOTS_PER_BATCH):
             endpoint = ENTRIES_BY_DOT.parsed_by(decode_batch)
-            index_repair.join(self._call(endpoint, Dots(dots=list(dots))))
+            index_repair.merge_with_repair(self._call(endpoint, Dots(dots=list(dots))))
         lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
-        for dots in _chunks(lacking, DOTS_AT_ONCE):
+        for dots in _chunks(lacking, DOTS_PER_BATCH):
             self._call(MERGE_ENTRIES, backfill.encode_entries_by_dot(dots))
 
 

@@ -13,7 +13,7 @@ from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_o
 from replication.log import registers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
-from replication.repair.index_repair import is_text
+from replication.repair.index_repair import is_valid_text
 from rs3gw.common.database import Row, fetch_all
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -38,7 +38,7 @@ _OF_KEYS = "v.id IN (SELECT id FROM storage_objectversion WHERE bucket_id = %s A
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class IndexQuery:
     """What a node wants to know; `docs/wire-protocol.md` describes the fields."""
 
     through: int
@@ -51,40 +51,40 @@ class Question:
     items: Sequence[int] = ()
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Question":
+    def from_json(cls, value: Mapping[str, Any]) -> "IndexQuery":
         """Read a question; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
         through, keys = int(value["through"]), list(value.get("keys", ()))
         if abs(through) >= 2**63:
             raise ValueError("Send a 64-bit number as `through`.")
-        if len(keys) > KEYS_MAX or not all(map(is_text, keys)):
+        if len(keys) > KEYS_MAX or not all(map(is_valid_text, keys)):
             raise ValueError(f"Send at most {KEYS_MAX} keys, as text.")
         return cls(
             through=through,
             bucket=str(value.get("bucket", "")),
             wants_sections=bool(value.get("wants_sections")),
-            sections=_ranges(value.get("sections", ())),
-            spans=_ranges(value.get("spans", ())),
+            sections=_parse_ranges(value.get("sections", ())),
+            spans=_parse_ranges(value.get("spans", ())),
             keys=keys,
             wants_leaves=bool(value.get("wants_leaves")),
             items=[int(leaf) for leaf in value.get("items", ())][:LEAVES],
         )
 
 
-def _ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
+def _parse_ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
     ranges = [(int(actor), int(number)) for actor, number in pairs]
     if len(ranges) > RANGES_MAX or any(max(abs(a), abs(n) * SPAN_ENTRIES) >> 63 for a, n in ranges):
         raise ValueError(f"Send at most {RANGES_MAX} pairs of writer and number.")
     return ranges
 
 
-def answer(question: Question) -> dict[str, Any]:
+def run_query(question: IndexQuery) -> dict[str, Any]:
     """Answer a question. Entries younger than its `through` count only in sections and spans."""
     through = question.through
     if question.wants_sections:
         is_ready = index_sums.update(recount_rows=index_sums.COMPARISON_ROWS)
-        return {"sums": index_sums.of_sections() if is_ready else None}
+        return {"sums": index_sums.section_sums() if is_ready else None}
     if question.sections:
-        return {"sums": index_sums.of_spans(question.sections)}
+        return {"sums": index_sums.span_sums(question.sections)}
     if question.bucket == CONTROL:
         return {"control": control_root(through)}
     buckets = compared_buckets(question.bucket)
@@ -99,7 +99,7 @@ def answer(question: Question) -> dict[str, Any]:
         for bucket_id in buckets:
             items += _items(through, where, bucket_id, *question.keys)
         return {"items": [row[1:] for row in items]}
-    return _answer_by_leaves(question, buckets)
+    return _run_leaf_query(question, buckets)
 
 
 def compared_buckets(name: str = "") -> dict[int, str]:
@@ -123,10 +123,10 @@ def control_root(through: int) -> str:
 def _items(through: int, where: str, *values: object) -> list[Row]:
     """Return some items. One whose key is damaged beyond reading counts as missing."""
     items = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
-    return [row for row in items if is_text(row[1])]
+    return [row for row in items if is_valid_text(row[1])]
 
 
-def _answer_by_leaves(question: Question, buckets: Mapping[int, str]) -> dict[str, Any]:
+def _run_leaf_query(question: IndexQuery, buckets: Mapping[int, str]) -> dict[str, Any]:
     items = _scan(question, buckets)
     if leaves := set(question.items):
         return {"items": [row[1:] for row in items if leaf_of(row[1]) in leaves]}
@@ -141,7 +141,7 @@ def _answer_by_leaves(question: Question, buckets: Mapping[int, str]) -> dict[st
     }
 
 
-def _scan(question: Question, buckets: Mapping[int, str]) -> Iterator[Row]:
+def _scan(question: IndexQuery, buckets: Mapping[int, str]) -> Iterator[Row]:
     where = f"v.bucket_id = {min(buckets, default=0)}" if question.bucket else "1 = 1"
     with connection.chunked_cursor() as cursor:
         cursor.execute(_ITEMS.format(where=where), [question.through] * 3)

@@ -1,6 +1,6 @@
 """Keeps sums of the index up to date, so that two nodes can compare without reading their entries.
 
-`triggers` record each change, and `fold` adds the records to the sums. `recount` computes sums from
+`triggers` record each change for `apply_pending_changes`. `recount` computes sums from
 the index itself. That gives an old database its sums, and reveals rows that a disk lost or changed.
 """
 
@@ -15,7 +15,7 @@ from replication.repair.core.sum_arithmetic import (
     SECTION_SPANS,
     SPAN_ENTRIES,
     Range,
-    runs,
+    consecutive_runs,
     sum_by_span,
 )
 from rs3gw.common import clock, stopping
@@ -66,14 +66,14 @@ _NEXT_ACTORS = " UNION ALL ".join(
 )
 
 
-def of_sections() -> list[Row]:
+def section_sums() -> list[Row]:
     """Return (writer, section, sum) of the whole index."""
     return [(actor, n, int(total) % MODULUS) for actor, n, total in fetch_all(_SECTIONS, ())]
 
 
-def of_spans(sections: Iterable[Range]) -> list[Row]:
+def span_sums(sections: Iterable[Range]) -> list[Row]:
     """Return the current (writer, span, sum) within some sections."""
-    fold()
+    apply_pending_changes()
     return [row for actor, n in sections for row in fetch_all(_SPANS, (actor, n, n))]
 
 
@@ -84,7 +84,7 @@ def update(*, recount_rows: int = 0) -> bool:
     """
     if recount_rows:
         install()
-    if not fold():
+    if not apply_pending_changes():
         return False
     ends_at = clock.monotonic() + TURN_SECONDS
     state = _state()
@@ -100,7 +100,7 @@ def update(*, recount_rows: int = 0) -> bool:
     return state.is_complete
 
 
-def fold() -> bool:
+def apply_pending_changes() -> bool:
     """Add recorded changes to the sums, for a few seconds at most; return whether all are added."""
     ends_at = clock.monotonic() + TURN_SECONDS
     while _has_time(ends_at):
@@ -108,7 +108,9 @@ def fold() -> bool:
         records = fetch_all(_CHANGES, (FOLD_ROWS,))
         changes = [row[1:] for row in records]
         buckets = _incarnations(changes)
-        if records and not _add(state, sum_by_span(changes, buckets), [row[0] for row in records]):
+        if records and not _add_to_sums(
+            state, sum_by_span(changes, buckets), [row[0] for row in records]
+        ):
             continue
         # The hash of an entry cannot be computed any more once its bucket's row is gone.
         for actor, span in {(c[2], c[3] // SPAN_ENTRIES) for c in changes if c[1] not in buckets}:
@@ -142,7 +144,7 @@ def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | N
             errors[actor, span] = errors.get((actor, span), 0) - total
     if not any(errors.values()):
         return len(entries) if _state().revision == state.revision else None
-    if not _add(state, errors):
+    if not _add_to_sums(state, errors):
         return None
     if warns and state.is_complete:
         logger.warning(
@@ -153,13 +155,13 @@ def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | N
     return len(entries)
 
 
-def _add(
+def _add_to_sums(
     state: IndexSumState, amounts: Mapping[Range, int], change_ids: Sequence[int] = ()
 ) -> bool:
     """Add to sums and delete the changes, unless another process has changed sums since `state`."""
     values = [(a, span // SECTION_SPANS, span, n, MODULUS) for (a, span), n in amounts.items() if n]
     # On PostgreSQL a gap between ids may be a change that is not committed yet.
-    id_runs = runs(change_ids)
+    id_runs = consecutive_runs(change_ids)
 
     def write() -> bool:
         unchanged = IndexSumState.objects.filter(revision=state.revision)

@@ -14,18 +14,18 @@ from replication.log.core.applied_sequences import AppliedRanges, Island
 
 # If no member answers for so long, this node may be the only one left and continues alone.
 ALONE_SECONDS_MAX = 5.0
-MOMENT_SECONDS = 1.0
-QUESTIONS_MAX = 5
+FRESH_SECONDS = 1.0
+ROUNDS_MAX = 5
 
 Applied = Mapping[int, AppliedRanges]
-Lack = Mapping[int, Sequence[Island]]
+MissingRanges = Mapping[int, Sequence[Island]]
 
 
-def lack_of(
+def missing_ranges(
     own: Applied,
     theirs: Mapping[str, Applied],
     is_wanted: Callable[[Collection[str]], bool] = bool,
-) -> Lack:
+) -> MissingRanges:
     """Return the changes that others have and a node lacks, by writer.
 
     Args:
@@ -39,7 +39,7 @@ def lack_of(
         # Boundaries of the ranges that a member has and this node lacks.
         edges: dict[int, set[str]] = defaultdict(set)
         for node_id, applied in theirs.items():
-            for low, high in _without(_ranges(applied.get(actor, AppliedRanges())), known):
+            for low, high in _subtract_applied(_ranges(applied.get(actor, AppliedRanges())), known):
                 edges[low] ^= {node_id}
                 edges[high + 1] ^= {node_id}
         holders: set[str] = set()
@@ -55,14 +55,15 @@ def lack_of(
     return found
 
 
-def still_lacking(lack: Lack, own: Applied) -> Lack:
+def still_missing(lack: MissingRanges, own: Applied) -> MissingRanges:
     left = {
-        actor: _without(ranges, own.get(actor, AppliedRanges())) for actor, ranges in lack.items()
+        actor: _subtract_applied(ranges, own.get(actor, AppliedRanges()))
+        for actor, ranges in lack.items()
     }
     return {actor: ranges for actor, ranges in left.items() if ranges}
 
 
-def count(lack: Lack) -> int:
+def count_changes(lack: MissingRanges) -> int:
     return sum(high - low + 1 for ranges in lack.values() for low, high in ranges)
 
 
@@ -71,7 +72,7 @@ def _ranges(applied: AppliedRanges) -> list[Island]:
     return [*first, *applied.islands]
 
 
-def _without(ranges: Iterable[Island], applied: AppliedRanges) -> list[Island]:
+def _subtract_applied(ranges: Iterable[Island], applied: AppliedRanges) -> list[Island]:
     """Return ascending ranges without the numbers that were applied."""
     left = []
     taken = _ranges(applied)
@@ -106,7 +107,7 @@ class CatchUp:
     began_at: float
     wait_seconds: float
     is_serving: bool = False
-    lack: Lack | None = None
+    lack: MissingRanges | None = None
     holders: frozenset[str] = frozenset()
     is_over: bool = False
     _moved_at: float = field(init=False)
@@ -117,7 +118,7 @@ class CatchUp:
         self._moved_at = self._asked_at = self.began_at
 
     @property
-    def has_to_ask(self) -> bool:
+    def needs_peer_progress(self) -> bool:
         return self.lack is None and not self.is_over
 
     def record(self, own: Applied, theirs: Mapping[str, Applied], now: float) -> None:
@@ -128,20 +129,20 @@ class CatchUp:
         self._questions += 1
         self._asked_at = self._moved_at = now
         self.holders = frozenset(theirs)
-        self.lack = lack_of(own, theirs)
-        self.settle(own, now)
+        self.lack = missing_ranges(own, theirs)
+        self.discard_arrived(own, now)
 
-    def settle(self, own: Applied, now: float) -> None:
+    def discard_arrived(self, own: Applied, now: float) -> None:
         if self.lack is None or self.is_over:
             return
-        left = still_lacking(self.lack, own)
-        if count(left) < count(self.lack):
+        left = still_missing(self.lack, own)
+        if count_changes(left) < count_changes(self.lack):
             self._moved_at = now
         self.lack = left
         if left:
             since = self.began_at if self.is_serving else self._moved_at
             self.is_over = now - since >= self.wait_seconds
-        elif now - self._asked_at < MOMENT_SECONDS or self._questions >= QUESTIONS_MAX:
+        elif now - self._asked_at < FRESH_SECONDS or self._questions >= ROUNDS_MAX:
             self.is_over = True
         else:
             self.lack = None
@@ -159,8 +160,8 @@ class CatchUp:
         seconds = _seconds_left(self.wait_seconds, self._moved_at, now)
         names = " or ".join(sorted(self.holders))
         return (
-            f"catching up: lacks {count(self.lack)} changes that {names} has; continues without "
-            f"them if none arrives within {seconds} s"
+            f"catching up: lacks {count_changes(self.lack)} changes that {names} has; continues "
+            f"without them if none arrives within {seconds} s"
         )
 
 

@@ -8,7 +8,7 @@ node counts as behind until it has heard from its peers.
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-MOMENT_SECONDS = 0.5
+GRACE_SECONDS = 0.5
 # A little longer than peers wait before they repeat unchanged gossip.
 START_SECONDS_MAX = 15.0
 
@@ -22,7 +22,7 @@ class MissingChange:
 
 
 @dataclass(slots=True)
-class Shortfall:
+class LagTracker:
     """Tracks for each writer the change that has been missing for longest."""
 
     started_at: float
@@ -34,7 +34,7 @@ class Shortfall:
     ) -> None:
         """Record a peer's frontiers; read `own` after receiving them."""
         self._reported.add(node_id)
-        self.settle(own)
+        self.discard_arrived(own)
         for actor, seq in theirs.items():
             if seq > own.get(actor, 0) and actor not in self._missing:
                 self._missing[actor] = MissingChange(seq, now)
@@ -43,7 +43,7 @@ class Shortfall:
         """Reset to the state after a start."""
         self.started_at, self._missing, self._reported = now, {}, set()
 
-    def settle(self, own: Mapping[int, int]) -> None:
+    def discard_arrived(self, own: Mapping[int, int]) -> None:
         """Drop the changes that have arrived."""
         self._missing = {
             actor: one for actor, one in self._missing.items() if one.seq > own.get(actor, 0)
@@ -53,7 +53,7 @@ class Shortfall:
         """Return whether a change has been missing for more than a moment, or may be missing."""
         if now - self.started_at < START_SECONDS_MAX and not self._reported.issuperset(peers):
             return True
-        return any(now - change.since >= MOMENT_SECONDS for change in self._missing.values())
+        return any(now - change.since >= GRACE_SECONDS for change in self._missing.values())
 
 
 def highest_applied(frontiers: Iterable[Mapping[int, int]]) -> dict[int, int]:
@@ -65,7 +65,9 @@ def highest_applied(frontiers: Iterable[Mapping[int, int]]) -> dict[int, int]:
     return mark
 
 
-def have_applied(mark: Mapping[int, int], frontiers: Mapping[str, Mapping[int, int]]) -> set[str]:
+def members_caught_up(
+    mark: Mapping[int, int], frontiers: Mapping[str, Mapping[int, int]]
+) -> set[str]:
     """Return the members that have applied each writer at least as far as a mark."""
     return {
         name

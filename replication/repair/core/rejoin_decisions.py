@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 
-class Fate(StrEnum):
+class RejoinAction(StrEnum):
     """What happens to a value.
 
     KEEP leaves it in the index. SEND also keeps its event in the log. WRITE_AGAIN writes it as a
@@ -24,7 +24,7 @@ class Fate(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class MemberReport:
     """What one member knows of a value that another one brings back.
 
     Attributes:
@@ -48,22 +48,22 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class MemberReports:
     """The answers of all members about a value.
 
     `source` is the member that the index and the frontiers were copied from. A value that it has
     replaced must be replaced here now: no later change will do that.
     """
 
-    source: Answer
-    others: tuple[Answer, ...] = ()
+    source: MemberReport
+    others: tuple[MemberReport, ...] = ()
 
     def any(self, name: str) -> bool:
         """Return whether a field is true of one of them."""
         return any(getattr(answer, name) for answer in (self.source, *self.others))
 
     @property
-    def is_coming(self) -> bool:
+    def will_be_replicated(self) -> bool:
         """Whether a log will bring the change that made the value to everyone."""
         return self.any("will_send") and not self.any("refuses")
 
@@ -88,39 +88,39 @@ class ReturnedValue:
     is_tombstone: bool
 
 
-def judge(known: Known, value: ReturnedValue) -> Fate:
+def choose_action(known: MemberReports, value: ReturnedValue) -> RejoinAction:
     if value.is_own and not value.is_old:
-        return Fate.SEND
+        return RejoinAction.SEND
     if value.is_own and not value.is_shared:
-        return _judge_undelivered(known, value)
+        return _action_for_undelivered(known, value)
     if known.source.has_row:
-        return Fate.KEEP
-    if not known.source.was_applied and known.is_coming:
-        return Fate.KEEP
+        return RejoinAction.KEEP
+    if not known.source.was_applied and known.will_be_replicated:
+        return RejoinAction.KEEP
     if not known.any("has_version"):
-        return Fate.DROP if value.is_tombstone else Fate.SET_ASIDE
+        return RejoinAction.DROP if value.is_tombstone else RejoinAction.SET_ASIDE
     if known.any("was_replaced") or not value.is_winner:
-        return Fate.DROP
-    return Fate.WRITE_AGAIN
+        return RejoinAction.DROP
+    return RejoinAction.WRITE_AGAIN
 
 
-def _judge_undelivered(known: Known, value: ReturnedValue) -> Fate:
+def _action_for_undelivered(known: MemberReports, value: ReturnedValue) -> RejoinAction:
     """Decide about a value that this node wrote and that some member has not received."""
     if not known.any("has_version"):
         # The delete was confirmed to a client, and a member that was not asked may have the object.
         is_delete = value.is_tombstone and value.is_winner
-        return Fate.WRITE_AGAIN if is_delete else Fate.SET_ASIDE
+        return RejoinAction.WRITE_AGAIN if is_delete else RejoinAction.SET_ASIDE
     if known.any("was_replaced"):
-        return Fate.DROP
+        return RejoinAction.DROP
     if known.any("has_row") and value.is_named:
         # Writing it again would make it the newest version. Sending it is safe: if it had been
         # deleted, the member that has it would have the delete too.
-        return Fate.SEND
+        return RejoinAction.SEND
     if value.is_winner:
-        return Fate.WRITE_AGAIN
-    return Fate.KEEP if known.any("has_row") else Fate.DROP
+        return RejoinAction.WRITE_AGAIN
+    return RejoinAction.KEEP if known.any("has_row") else RejoinAction.DROP
 
 
-def uncovers(fate: Fate, *, is_tombstone: bool, has_live_rival: bool) -> bool:
+def would_expose_sibling(fate: RejoinAction, *, is_tombstone: bool, has_live_rival: bool) -> bool:
     """Return whether removing a value would reveal another value of the same version."""
-    return is_tombstone and has_live_rival and fate in (Fate.DROP, Fate.SET_ASIDE)
+    return is_tombstone and has_live_rival and fate in (RejoinAction.DROP, RejoinAction.SET_ASIDE)

@@ -32,13 +32,13 @@ def sum_by_span(changes: Iterable[Sequence[Any]], buckets: Mapping[int, str]) ->
     return {span: total % MODULUS for span, total in totals.items()}
 
 
-def differing(here: Iterable[Sequence[int]], there: Iterable[Sequence[int]]) -> list[Range]:
+def differing_ranges(here: Iterable[Sequence[int]], there: Iterable[Sequence[int]]) -> list[Range]:
     """Return the ranges whose sums differ, given as (writer, number, sum) by each node."""
     unequal = set(map(tuple, here)) ^ set(map(tuple, there))
     return sorted({(actor, number) for actor, number, _ in unequal})
 
 
-def runs(numbers: Iterable[int]) -> list[list[int]]:
+def consecutive_runs(numbers: Iterable[int]) -> list[list[int]]:
     """Return ascending numbers as [first, last] of each run without a gap."""
     ranges: list[list[int]] = []
     for number in numbers:

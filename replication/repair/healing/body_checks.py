@@ -22,7 +22,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import ObjectState, ObjectVersion, PartReference
 
 PAGE_ROWS = 200
-BODIES_AT_ONCE = 400
+BODIES_PER_BATCH = 400
 ITEMS_AHEAD_MAX = 2000
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -47,15 +47,15 @@ def check_all(turn: Turn[HealingJob]) -> None:
     job = turn.job
     last_phase = 1 if job.kind == JobKind.REBUILD else 0
     while turn.should_continue():
-        if transfers.missing().count() >= ITEMS_AHEAD_MAX:
+        if transfers.pending_fetches().count() >= ITEMS_AHEAD_MAX:
             transfers.fetch_missing(turn)
-            if transfers.missing().count() >= ITEMS_AHEAD_MAX:
+            if transfers.pending_fetches().count() >= ITEMS_AHEAD_MAX:
                 return
             continue
         if _check_page(turn, is_urgent=job.phase < last_phase):
             continue
         transfers.fetch_missing(turn)
-        if transfers.missing().exists():
+        if transfers.pending_fetches().exists():
             # The job waits for their next attempts, and shows why they failed.
             return
         if job.phase >= last_phase:
@@ -67,16 +67,16 @@ def check_all(turn: Turn[HealingJob]) -> None:
 
 def fetch_known_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies that were noted as missing, without a walk."""
-    before = transfers.missing().count()
+    before = transfers.pending_fetches().count()
     transfers.fetch_missing(turn)
-    left = transfers.missing().count()
+    left = transfers.pending_fetches().count()
     turn.job.done_bodies += max(0, before - left)
     if turn.should_continue() and not left:
         turn.finish(_lost_message())
 
 
 def _lost_message() -> str:
-    count = transfers.lost()
+    count = transfers.lost_body_count()
     return f"Objects without a copy on any reachable node: {count}." if count else ""
 
 
@@ -85,7 +85,7 @@ def next_page(job: HealingJob) -> list[Entry]:
     return rows.intact_entries(database.fetch_all(_PAGE, (before, PAGE_ROWS)))
 
 
-def page_done(turn: Turn[HealingJob], page: Sequence[Entry]) -> None:
+def advance_cursor(turn: Turn[HealingJob], page: Sequence[Entry]) -> None:
     """Move the job's cursor behind a page, and count its bodies."""
     named = [body for entry in page for body in entry.bodies()]
     turn.job.cursor = str(page[-1].row_id)
@@ -99,32 +99,32 @@ def _check_page(turn: Turn[HealingJob], *, is_urgent: bool) -> bool:
     page = next_page(turn.job)
     if not page:
         return False
-    wanted = list(dict(body for entry in page for body in _on_disks(entry)).items())
-    for start in range(0, len(wanted), BODIES_AT_ONCE):
-        _check_bodies(turn, wanted[start : start + BODIES_AT_ONCE], is_urgent=is_urgent)
+    wanted = list(dict(body for entry in page for body in _bodies_stored_on_nodes(entry)).items())
+    for start in range(0, len(wanted), BODIES_PER_BATCH):
+        _check_bodies(turn, wanted[start : start + BODIES_PER_BATCH], is_urgent=is_urgent)
     if not turn.is_halted():
-        page_done(turn, page)
+        advance_cursor(turn, page)
     return True
 
 
-def _on_disks(entry: Entry) -> list[Body]:
+def _bodies_stored_on_nodes(entry: Entry) -> list[Body]:
     """Return the bodies that the nodes keep for a version: only small ones if it was moved."""
     return [body for body in entry.bodies() if not entry.headers.tier or bodies.is_inline(body[1])]
 
 
 def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: bool) -> None:
-    verdicts = [(body, verdict_of(*body)) for body in named]
+    verdicts = [(body, required_action(*body)) for body in named]
     missing = [body for body, verdict in verdicts if verdict == BodyAction.FETCH]
     if missing:
-        transfers.note_missing(missing, is_urgent=is_urgent)
+        transfers.queue_missing(missing, is_urgent=is_urgent)
     suspects = [(*body, 0) for body, verdict in verdicts if verdict == BodyAction.CHECK]
     bodies.queue_for_healing(ItemKind.CHECK, suspects, why="it has the wrong size")
     misplaced = [body for body, verdict in verdicts if verdict == BodyAction.OFFER]
     if misplaced and not is_urgent:
-        transfers.move_away(turn, misplaced)
+        transfers.move_misplaced(turn, misplaced)
 
 
-def verdict_of(sha256: str, size_bytes: int) -> BodyAction:
+def required_action(sha256: str, size_bytes: int) -> BodyAction:
     """Return what is to be done about a body that the index names."""
     if sha256 == blobs.EMPTY_SHA256:
         return BodyAction.KEEP

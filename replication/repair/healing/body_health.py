@@ -25,7 +25,7 @@ from replication.repair.healing import transfers
 from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.models import ObjectVersion
-from rs3gw.storage.selectors import whole_usage
+from rs3gw.storage.selectors import total_usage
 
 _SINGLE = (
     "SELECT sha256, MAX(size_bytes) FROM storage_objectversion "
@@ -73,7 +73,7 @@ def summary() -> Summary:
         withheld=plan.withheld,
         given_up=plan.given_up,
         missing=Load(missing["count"], int(missing["size"] or 0)),
-        lost=transfers.lost(),
+        lost=transfers.lost_body_count(),
         suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
         damaged=damaged.filter(entry_row__isnull=True).count(),
         damaged_entries=damaged.filter(entry_row__isnull=False).count(),
@@ -139,7 +139,7 @@ def shard_loads() -> dict[int, Load]:
 
     A large index is not read for that, because hashes spread bodies evenly.
     """
-    versions, total_bytes = whole_usage()
+    versions, total_bytes = total_usage()
     if versions > READ_MAX:
         return dict.fromkeys(range(SHARDS), Load(versions // SHARDS, total_bytes // SHARDS))
     loads: dict[int, Load] = {}

@@ -15,10 +15,10 @@ from replication.log.bodies import BLOB_PATH, blob_path
 from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
 from rs3gw.common import clock
 from rs3gw.storage import blobs
-from rs3gw.storage.blobs import open_held
+from rs3gw.storage.blobs import open_local
 
 HELD_MAX = 500
-SILENCE_SECONDS_MAX = 10.0
+READ_TIMEOUT_SECONDS = 10.0
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
 # Passes chunks on within a job's limit.
@@ -30,7 +30,7 @@ pace = RateLimiter(lambda: settings.RS3GW_HEAL_BYTES_PER_SECOND)
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class BodyInventory:
     """The bodies that a node has, of those that it was asked about.
 
     Attributes:
@@ -42,14 +42,14 @@ class Holding:
     present: frozenset[str]
 
 
-NOTHING = Holding(frozenset(), frozenset())
+EMPTY_INVENTORY = BodyInventory(frozenset(), frozenset())
 
 
-def reachable() -> list[NodeInfo]:
+def reachable_peers() -> list[NodeInfo]:
     return [node for node in cluster_selectors.routable() if not node.is_self]
 
 
-def ask(node: NodeInfo, bodies: Iterable[Body]) -> Holding:
+def fetch_inventory(node: NodeInfo, bodies: Iterable[Body]) -> BodyInventory:
     """Ask a node which of these bodies it has; a node that does not answer has none."""
     wanted = list(bodies)
     held: set[str] = set()
@@ -58,14 +58,18 @@ def ask(node: NodeInfo, bodies: Iterable[Body]) -> Holding:
         try:
             answer = call(node, HELD_BODIES, OfferedBodies(bodies=wanted[start : start + HELD_MAX]))
         except transport.PeerError:
-            return NOTHING
+            return EMPTY_INVENTORY
         held.update(answer["held"])
         present.update(answer["present"])
-    return Holding(frozenset(held), frozenset(present))
+    return BodyInventory(frozenset(held), frozenset(present))
 
 
-def ask_all(nodes: Sequence[NodeInfo], bodies: Sequence[Body]) -> dict[str, Holding]:
-    return {node.node_id: ask(node, bodies) if bodies else NOTHING for node in nodes}
+def fetch_inventories(
+    nodes: Sequence[NodeInfo], bodies: Sequence[Body]
+) -> dict[str, BodyInventory]:
+    return {
+        node.node_id: fetch_inventory(node, bodies) if bodies else EMPTY_INVENTORY for node in nodes
+    }
 
 
 def fetch(
@@ -80,9 +84,9 @@ def fetch(
     """
     asked_at = clock.monotonic()
     with transport.client(node).open_stream(
-        blob_path(sha256, size_bytes), timeout_seconds=SILENCE_SECONDS_MAX
+        blob_path(sha256, size_bytes), timeout_seconds=READ_TIMEOUT_SECONDS
     ) as chunks:
-        recent_failures.record_answer(node.node_id, clock.monotonic() - asked_at)
+        recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
         staged = blobs.stage_stored(pace.paced(chunks, is_halted))
     if staged.sha256_hex == sha256:
         return staged
@@ -97,7 +101,7 @@ def send(node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], b
         PeerError: The node does not answer, or refuses it.
         Halted: The job was paused or cancelled.
     """
-    held = open_held(sha256)
+    held = open_local(sha256)
     if held is None:
         return False
     with contextlib.closing(held):

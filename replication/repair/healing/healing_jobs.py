@@ -65,7 +65,7 @@ def heal_round() -> bool:
         return False
     *_, should_repeat = run_steps(
         lambda: scrub.check_suspects(clock.monotonic() + CHECK_SECONDS_MAX),
-        lambda: index_repair.repair_rows(*index_repair.waiting()),
+        lambda: index_repair.repair_rows(*index_repair.unrepaired_row_ids()),
         lambda: _run_jobs(lifecycle),
     )
     return bool(should_repeat)
@@ -110,7 +110,7 @@ def _history() -> LastScan:
 
 def _start_repair() -> None:
     """Start to fetch the bodies that were noted as missing, unless an open job does so."""
-    count = transfers.missing().count()
+    count = transfers.pending_fetches().count()
     if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists():
         reason = f"objects that are missing or damaged here: {count}"
         start_local(JobKind.REPAIR, reason, fields={"total_bodies": count})

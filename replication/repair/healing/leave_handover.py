@@ -19,7 +19,7 @@ from replication.log.body_holders import current_plan
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair.healing import body_checks, body_requests, transfers
-from replication.repair.healing.body_requests import NOTHING, Body
+from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs
 
@@ -29,7 +29,7 @@ TURN_SECONDS = 2.0
 RETRY_SECONDS = 1.0
 
 
-def copy_out(progress: LeaveProgress) -> None:
+def drain_and_wait(progress: LeaveProgress) -> None:
     """Wait until enough of the remaining nodes have every body of this node.
 
     Raises:
@@ -37,7 +37,7 @@ def copy_out(progress: LeaveProgress) -> None:
             The node is still leaving, and a second attempt continues the job.
         LeaveCancelled: An operator cancelled the leave.
     """
-    if not _staying():
+    if not _remaining_nodes():
         return
     job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
     job = job or start_local(
@@ -64,12 +64,12 @@ def copy_out(progress: LeaveProgress) -> None:
         )
 
 
-def _staying() -> list[str]:
+def _remaining_nodes() -> list[str]:
     own = identity.load().node_id
     return [m.node_id for m in current_plan().members if m.weight > 0 and m.node_id != own]
 
 
-def copy_bodies_out(turn: Turn[HealingJob]) -> None:
+def run_drain_job(turn: Turn[HealingJob]) -> None:
     if cluster_selectors.read().own.lifecycle != Lifecycle.LEAVING:
         turn.finish("The node is no longer leaving.")
         return
@@ -79,14 +79,14 @@ def copy_bodies_out(turn: Turn[HealingJob]) -> None:
             turn.finish()
             return
         named = dict(body for entry in page for body in entry.bodies())
-        if _copy_all(turn, [body for body in named.items() if _is_here(*body)]):
+        if _copy_all(turn, [body for body in named.items() if _has_local_file(*body)]):
             turn.set_error("")
-            body_checks.page_done(turn, page)
+            body_checks.advance_cursor(turn, page)
         else:
             turn.sleep(RETRY_SECONDS)
 
 
-def _is_here(sha256: str, size_bytes: int) -> bool:
+def _has_local_file(sha256: str, size_bytes: int) -> bool:
     return not bodies.is_inline(size_bytes) and blobs.stored_bytes(sha256) == size_bytes
 
 
@@ -97,19 +97,19 @@ def _copy_all(turn: Turn[HealingJob], local: Sequence[Body]) -> bool:
     """
     if not local:
         return True
-    nodes = {node.node_id: node for node in body_requests.reachable()}
-    staying = len(_staying())
+    nodes = {node.node_id: node for node in body_requests.reachable_peers()}
+    staying = len(_remaining_nodes())
     needed = min(settings.RS3GW_REPLICATION_FACTOR or staying, staying)
     plan = current_plan()
 
     def targets(sha256: str) -> list[str]:
         return [node_id for node_id in plan.holders(sha256, 0) if node_id in nodes][:needed]
 
-    if not transfers.send_to(turn, local, nodes, targets):
+    if not transfers.send_to_targets(turn, local, nodes, targets):
         return False
-    answers = transfers.ask_targets(local, nodes, targets)
+    answers = transfers.fetch_target_inventories(local, nodes, targets)
     for sha256, _ in local:
-        holders = [n for n in targets(sha256) if sha256 in answers.get(n, NOTHING).present]
+        holders = [n for n in targets(sha256) if sha256 in answers.get(n, EMPTY_INVENTORY).present]
         if len(holders) < needed:
             turn.set_error(
                 f"{sha256[:16]}… is on {len(holders)} of the {needed} nodes that it must be on; "

@@ -32,8 +32,8 @@ SMALL = "small:"
 ENTRIES = "entries:"
 SUMS = "sums:"
 MOVED = "moved:"
-SMALL_AT_ONCE = 200
-ASIDE_KEPT_SECONDS = 30 * 86_400
+BODIES_PER_BATCH = 200
+QUARANTINE_RETENTION_SECONDS = 30 * 86_400
 # Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
 check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
 
@@ -47,7 +47,7 @@ def totals() -> dict[str, int]:
     }
 
 
-def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> None:
+def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> None:
     """Read until the turn ends: first files, then small bodies, then the rows of the index.
 
     The scrub pauses `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY`.
@@ -56,47 +56,47 @@ def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> Non
     job = turn.job
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
-        is_done = _read_local(turn, pause)
+        is_done = _run_local_phases(turn, pause)
     finally:
-        transfers.count("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
+        transfers.add_to_counter("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
     if is_done and check_moved(turn):
-        _forget_old()
+        _purge_quarantine()
         turn.finish()
 
 
-def _read_local(turn: Turn[HealingJob], tranquility: float) -> bool:
+def _run_local_phases(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Run the phase that the cursor names, and the later ones; return whether all are done."""
-    phases = {SMALL: _read_small, ENTRIES: _read_index, SUMS: _recount_sums}
+    phases = {SMALL: _scrub_inline_bodies, ENTRIES: _scrub_index, SUMS: _recount_sums}
     while (prefix := turn.job.cursor.partition(":")[0] + ":") != MOVED:
-        if not phases.get(prefix, _read_files)(turn, tranquility):
+        if not phases.get(prefix, _scrub_files)(turn, tranquility):
             return False
     return True
 
 
-def _read_files(turn: Turn[HealingJob], tranquility: float) -> bool:
+def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Read the files after the cursor; return whether all were read."""
     for sha256 in body_upkeep.files_after(turn.job.cursor.removeprefix(FILES)):
         if not turn.should_continue():
             return False
-        _read(turn, sha256, body_upkeep.read_file, tranquility)
+        _scrub_body(turn, sha256, body_upkeep.verify_file, tranquility)
         turn.job.cursor = FILES + sha256
     turn.job.cursor = SMALL
     return True
 
 
-def _read_small(turn: Turn[HealingJob], tranquility: float) -> bool:
+def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
     while turn.should_continue():
-        names = body_upkeep.inline_after(turn.job.cursor.removeprefix(SMALL), SMALL_AT_ONCE)
+        names = body_upkeep.inline_after(turn.job.cursor.removeprefix(SMALL), BODIES_PER_BATCH)
         if not names:
             turn.job.cursor = ENTRIES
             return True
         for sha256 in names:
-            _read(turn, sha256, body_upkeep.read_inline, tranquility)
+            _scrub_body(turn, sha256, body_upkeep.verify_inline, tranquility)
             turn.job.cursor = SMALL + sha256
     return False
 
 
-def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
+def _scrub_index(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Compare the rows of the index with their sums; return whether all were read."""
     while turn.should_continue():
         began_at = clock.monotonic()
@@ -126,7 +126,7 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
     return False
 
 
-def _read(
+def _scrub_body(
     turn: Turn[HealingJob],
     sha256: str,
     read_body: Callable[[str], CheckResult | None],
@@ -149,7 +149,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
     Returns False if the body was replaced or deleted in the meantime, and if the disk failed to
     read the only copy: it may succeed later.
     """
-    if not reading.is_certain and not _is_elsewhere(sha256, reading):
+    if not reading.is_certain and not _has_remote_copy(sha256, reading):
         logger.error(
             "keeping the body %s because no other node has it: %s", sha256, reading.problem
         )
@@ -176,30 +176,30 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
         row.save()
 
     commit.run(write)
-    transfers.count("damaged", 1, reading.size_bytes)
+    transfers.add_to_counter("damaged", 1, reading.size_bytes)
     if is_needed:
         queue_for_healing(
-            ItemKind.FETCH, [(sha256, _size_of(sha256, reading), 0)], why=reading.problem
+            ItemKind.FETCH, [(sha256, _expected_size(sha256, reading), 0)], why=reading.problem
         )
     return True
 
 
-def _is_elsewhere(sha256: str, reading: CheckResult) -> bool:
-    answers = body_requests.ask_all(
-        body_requests.reachable(), [(sha256, _size_of(sha256, reading))]
+def _has_remote_copy(sha256: str, reading: CheckResult) -> bool:
+    answers = body_requests.fetch_inventories(
+        body_requests.reachable_peers(), [(sha256, _expected_size(sha256, reading))]
     )
     return any(answer.present for answer in answers.values())
 
 
-def _size_of(sha256: str, reading: CheckResult) -> int:
+def _expected_size(sha256: str, reading: CheckResult) -> int:
     """Return the size that a body must have, as far as the index says."""
     noted = HealingItem.objects.filter(sha256=sha256).values_list("size_bytes", flat=True).first()
     if noted is not None:
         return int(noted)
-    return named_size(sha256) or reading.size_bytes
+    return indexed_size(sha256) or reading.size_bytes
 
 
-def named_size(sha256: str) -> int | None:
+def indexed_size(sha256: str) -> int | None:
     """Return the stored size of a body by the index, None when no object needs it."""
     ids = ObjectVersion.objects.values_list("pk", flat=True)
     # SQLite uses the partial index only if the query repeats its condition.
@@ -218,20 +218,20 @@ def check_suspects(turn_ends_at: float) -> int:
     """
     damaged = 0
     suspects = HealingItem.objects.filter(kind=ItemKind.CHECK).order_by("id")
-    for item in suspects[:SMALL_AT_ONCE]:
+    for item in suspects[:BODIES_PER_BATCH]:
         if clock.monotonic() > turn_ends_at:
             break
         try:
-            damaged += _check(item)
+            damaged += _check_suspect(item)
         except BodyStoreDown:
             break
     return damaged
 
 
-def _check(item: HealingItem) -> int:
-    reading = body_upkeep.read_file(item.sha256)
+def _check_suspect(item: HealingItem) -> int:
+    reading = body_upkeep.verify_file(item.sha256)
     if reading is None or not reading.problem:
-        inline = body_upkeep.read_inline(item.sha256)
+        inline = body_upkeep.verify_inline(item.sha256)
         reading = inline if inline is not None and inline.problem else reading or inline
     if reading is not None and reading.problem and quarantine(item.sha256, reading):
         return 1
@@ -243,9 +243,9 @@ def _check(item: HealingItem) -> int:
     return 0
 
 
-def _forget_old() -> None:
+def _purge_quarantine() -> None:
     """Delete damaged bodies that were set aside long ago and repaired, or that no object needs."""
-    cutoff = clock.from_ms(clock.now_ms() - ASIDE_KEPT_SECONDS * 1000)
+    cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
         if row.repaired_at is not None or not row.is_needed:
             (Path(settings.RS3GW_DATA_DIR) / row.path).unlink(missing_ok=True)

@@ -31,7 +31,7 @@ from replication.models import (
     StorageClass,
 )
 from replication.repair.healing import body_requests
-from replication.repair.healing.body_requests import NOTHING, Body, Holding
+from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body, BodyInventory
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
 from rs3gw.storage.errors import StorageError
@@ -40,7 +40,7 @@ BATCH_ITEMS = 32
 WORKERS = 4
 PER_SOURCE_MAX = 2
 ATTEMPTS_MAX = 10
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 NO_SOURCE = "no reachable node has it"
 Targets = Callable[[str], Sequence[str]]
 # At most `PER_SOURCE_MAX` transfers from one node at a time.
@@ -48,23 +48,23 @@ Slots = Mapping[str, threading.Semaphore]
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class FetchOutcome:
     item: HealingItem
     staged: blobs.StagedBody | None = None
     problem: str = ""
 
 
-def missing() -> QuerySet[HealingItem]:
+def pending_fetches() -> QuerySet[HealingItem]:
     """Return the missing bodies that have attempts left."""
     return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__lt=ATTEMPTS_MAX)
 
 
-def lost() -> int:
+def lost_body_count() -> int:
     """Return how many bodies no reachable node had in `ATTEMPTS_MAX` attempts."""
     return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX).count()
 
 
-def count(name: str, bodies: int, size_bytes: int) -> None:
+def add_to_counter(name: str, bodies: int, size_bytes: int) -> None:
     """Add to a counter of this node, which outlives its jobs."""
     HealingCount.objects.get_or_create(name=name)
     HealingCount.objects.filter(name=name).update(
@@ -72,9 +72,9 @@ def count(name: str, bodies: int, size_bytes: int) -> None:
     )
 
 
-def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
+def queue_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
     """Queue bodies for fetching; with `is_urgent`, only those with at most one copy elsewhere."""
-    answers = body_requests.ask_all(body_requests.reachable(), lacking)
+    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), lacking)
     counted = []
     for sha256, size_bytes in lacking:
         copies = sum(sha256 in answer.present for answer in answers.values())
@@ -86,7 +86,7 @@ def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
 def fetch_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies whose next attempt is due, until the turn is over."""
     while turn.should_continue():
-        due = missing().filter(next_attempt_at__lte=clock.utcnow())
+        due = pending_fetches().filter(next_attempt_at__lte=clock.utcnow())
         batch = list(due.order_by("live_copies", "id")[:BATCH_ITEMS])
         if not batch:
             return
@@ -95,28 +95,30 @@ def fetch_missing(turn: Turn[HealingJob]) -> None:
 
 def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     needed = [item for item in batch if _is_needed(item)]
-    nodes = body_requests.reachable()
-    answers = body_requests.ask_all(nodes, [(item.sha256, item.size_bytes) for item in needed])
+    nodes = body_requests.reachable_peers()
+    answers = body_requests.fetch_inventories(
+        nodes, [(item.sha256, item.size_bytes) for item in needed]
+    )
     if StorageClass.objects.exists():
         at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
         for item in needed:
             if item.sha256 not in at_nodes and turn.should_continue():
-                _record(turn, [_fetch_from_storage_class(turn, item)])
+                _record_outcomes(turn, [_fetch_from_storage_class(turn, item)])
         needed = [item for item in needed if item.sha256 in at_nodes]
     slots = {node.node_id: threading.Semaphore(PER_SOURCE_MAX) for node in nodes}
     halted = threading.Event()
-    outcomes: list[Outcome] = []
+    outcomes: list[FetchOutcome] = []
     with ThreadPoolExecutor(WORKERS, thread_name_prefix="heal") as pool:
-        running: set[Future[Outcome]] = set()
+        running: set[Future[FetchOutcome]] = set()
         for item in needed:
             holders = [n for n in nodes if item.sha256 in answers[n.node_id].present]
             running.add(pool.submit(_fetch, item, holders, slots, halted))
         recorded_at = clock.monotonic()
         while running:
-            done, running = wait(running, timeout=LOOK_SECONDS, return_when="FIRST_COMPLETED")
+            done, running = wait(running, timeout=POLL_SECONDS, return_when="FIRST_COMPLETED")
             outcomes += [future.result() for future in done]
-            if outcomes and (not running or clock.monotonic() - recorded_at >= LOOK_SECONDS):
-                _record(turn, outcomes)
+            if outcomes and (not running or clock.monotonic() - recorded_at >= POLL_SECONDS):
+                _record_outcomes(turn, outcomes)
                 outcomes, recorded_at = [], clock.monotonic()
             if turn.is_halted():
                 halted.set()
@@ -135,7 +137,7 @@ def _is_needed(item: HealingItem) -> bool:
 
 def _fetch(
     item: HealingItem, holders: Sequence[NodeInfo], slots: Slots, halted: threading.Event
-) -> Outcome:
+) -> FetchOutcome:
     """Try the nodes that have a body, one after the other; runs in a thread without database."""
     problem = NO_SOURCE
     for node in holders:
@@ -144,45 +146,45 @@ def _fetch(
                 staged = body_requests.fetch(node, item.sha256, item.size_bytes, halted.is_set)
                 if staged is not None:
                     staged.install()
-                    return Outcome(item, staged)
+                    return FetchOutcome(item, staged)
             except TransferInterrupted:
-                return Outcome(item, problem="halted")
+                return FetchOutcome(item, problem="halted")
             except PeerError as error:
                 problem = error.message
                 continue
             except StorageError as error:
-                return Outcome(item, problem=error.message)
+                return FetchOutcome(item, problem=error.message)
         problem = f"{node.node_id} sent bytes that do not match the hash"
-    return Outcome(item, problem=problem)
+    return FetchOutcome(item, problem=problem)
 
 
-def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> Outcome:
+def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> FetchOutcome:
     """Fetch a body that no node has from a storage class."""
     chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
         staged = blobs.stage_stored(body_requests.pace.paced(chunks, turn.is_halted))
         if staged.sha256_hex != item.sha256:
             staged.discard()
-            return Outcome(item, problem=NO_SOURCE)
+            return FetchOutcome(item, problem=NO_SOURCE)
         staged.install()
     except StorageError as error:
-        return Outcome(item, problem=error.message)
-    return Outcome(item, staged)
+        return FetchOutcome(item, problem=error.message)
+    return FetchOutcome(item, staged)
 
 
-def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:
+def _record_outcomes(turn: Turn[HealingJob], outcomes: Sequence[FetchOutcome]) -> None:
     fetched = [outcome.item for outcome in outcomes if outcome.staged is not None]
     size_bytes = sum(item.size_bytes for item in fetched)
 
     def write() -> None:
         for outcome in outcomes:
             if outcome.staged is None:
-                _postpone(outcome)
+                _schedule_retry(outcome)
             elif outcome.staged.inline is not None:
                 rows.upsert_inline(outcome.item.sha256, outcome.staged.inline)
         if fetched:
             _delete(fetched, is_repaired=True)
-            count("fetched", len(fetched), size_bytes)
+            add_to_counter("fetched", len(fetched), size_bytes)
 
     commit.run(write)
     turn.job.moved_bodies += len(fetched)
@@ -192,7 +194,7 @@ def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:
             turn.set_error(f"{outcome.item.sha256[:16]}…: {outcome.problem}")
 
 
-def _postpone(outcome: Outcome) -> None:
+def _schedule_retry(outcome: FetchOutcome) -> None:
     """Try an item again later, with a pause that grows with each attempt."""
     attempts = outcome.item.attempts + 1
     HealingItem.objects.filter(pk=outcome.item.pk).update(
@@ -210,18 +212,18 @@ def _delete(items: Sequence[HealingItem], *, is_repaired: bool) -> None:
         open_rows.update(repaired_at=clock.utcnow())
 
 
-def move_away(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
+def move_misplaced(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """Send bodies to the nodes where they belong, and delete them here.
 
     A body stays here while fewer than `RS3GW_REPLICATION_FACTOR` of those nodes say that they have
     it, if it arrived within `RS3GW_BLOB_GRACE`, and if it is a part of an open upload.
     """
-    nodes = {node.node_id: node for node in body_requests.reachable()}
-    if send_to(turn, misplaced, nodes, holder_ids):
+    nodes = {node.node_id: node for node in body_requests.reachable_peers()}
+    if send_to_targets(turn, misplaced, nodes, holder_ids):
         _drop_confirmed(turn, misplaced)
 
 
-def send_to(
+def send_to_targets(
     turn: Turn[HealingJob], to_send: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
 ) -> bool:
     """Send each body to those of its targets that lack it; return whether all of it was done.
@@ -229,7 +231,7 @@ def send_to(
     `targets` returns the nodes that should have a body, by its hash. Only those in `nodes` are
     asked.
     """
-    answers = ask_targets(to_send, nodes, targets)
+    answers = fetch_target_inventories(to_send, nodes, targets)
     own = identity.load().node_id
     return all(
         _send(turn, nodes[node_id], body)
@@ -237,13 +239,13 @@ def send_to(
         for node_id in targets(body[0])
         if node_id != own
         and node_id in nodes
-        and body[0] not in answers.get(node_id, NOTHING).present
+        and body[0] not in answers.get(node_id, EMPTY_INVENTORY).present
     )
 
 
-def ask_targets(
+def fetch_target_inventories(
     to_ask: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
-) -> dict[str, Holding]:
+) -> dict[str, BodyInventory]:
     """Ask the targets of each body whether they have it; only those in `nodes` are asked."""
     wanted: dict[str, list[Body]] = {}
     for body in to_ask:
@@ -251,7 +253,8 @@ def ask_targets(
             if node_id in nodes:
                 wanted.setdefault(node_id, []).append(body)
     return {
-        node_id: body_requests.ask(nodes[node_id], bodies) for node_id, bodies in wanted.items()
+        node_id: body_requests.fetch_inventory(nodes[node_id], bodies)
+        for node_id, bodies in wanted.items()
     }
 
 
@@ -266,7 +269,7 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
         turn.set_error(f"{node.node_id} did not accept {body[0][:16]}…: {error.message}")
         return False
     if is_sent:
-        count("sent", 1, body[1])
+        add_to_counter("sent", 1, body[1])
         turn.job.moved_bodies += 1
         turn.job.moved_bytes += body[1]
     return True
@@ -283,14 +286,14 @@ def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     marks = [DropMark(sha256=sha256, marked_at=clock.utcnow()) for sha256 in names]
     commit.run(lambda: DropMark.objects.bulk_create(marks))
     try:
-        nodes = {node.node_id: node for node in body_requests.reachable()}
-        answers = ask_targets(misplaced, nodes, holder_ids)
+        nodes = {node.node_id: node for node in body_requests.reachable_peers()}
+        answers = fetch_target_inventories(misplaced, nodes, holder_ids)
         if turn.is_halted():
             return
         for sha256, size_bytes in misplaced:
             confirmed = [n for n, answer in answers.items() if sha256 in answer.held]
             if _drop(sha256, confirmed):
-                count("dropped", 1, size_bytes)
+                add_to_counter("dropped", 1, size_bytes)
                 turn.job.dropped_bodies += 1
                 turn.job.dropped_bytes += size_bytes
     finally:

@@ -85,7 +85,7 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
         with errors_as_messages(request):
             job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
             return redirect_to_job(request, job)
-    count, size_bytes = usage.count_below(bucket, prefix)
+    count, size_bytes = usage.count_under_prefix(bucket, prefix)
     context = {
         "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
         "count": count,

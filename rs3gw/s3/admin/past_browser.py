@@ -28,7 +28,7 @@ from rs3gw.s3.objects import restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import listing, past_versions, selectors
-from rs3gw.storage.core.bucket_name_rules import past_name
+from rs3gw.storage.core.bucket_name_rules import point_in_time_name
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -59,7 +59,7 @@ def show_history(request: HttpRequest) -> Any:
     if form.is_valid():
         moment = form.cleaned_data["at"].replace(microsecond=0)
         try:
-            past_versions.check_moment(bucket, moment)
+            past_versions.validate_point_in_time(bucket, moment)
         except Rs3gwError as error:
             form.add_error("at", error.message)
         else:
@@ -88,7 +88,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
     crumbs = zip(breadcrumbs(bucket, prefix), ancestor_prefixes(prefix), strict=True)
     return {
         "moment": moment,
-        "s3_name": past_name(bucket.name, moment),
+        "s3_name": point_in_time_name(bucket.name, moment),
         "is_complete": since is not None and since <= moment,
         "crumbs": [replace(crumb, url=url(path)) for crumb, path in crumbs],
         "folders": [

@@ -15,7 +15,7 @@ SCHEME = "s3://"
 
 @finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10)
 def search_buckets(text: str) -> Iterator[Hit]:
-    for bucket in selectors.buckets_named(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX):
+    for bucket in selectors.search_buckets(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX):
         yield Hit(title=bucket.name, url=admin_url("browse", bucket=bucket.name))
 
 

@@ -264,7 +264,7 @@ class EmptyView(APIView):
     )
     def get(self, request: Request, data: Data, name: str) -> Data:
         """Count what emptying would delete."""
-        count, size_bytes = usage.count_below(selectors.get_bucket(name), **data)
+        count, size_bytes = usage.count_under_prefix(selectors.get_bucket(name), **data)
         return {"version_count": count, "size_bytes": size_bytes}
 
     @operation(

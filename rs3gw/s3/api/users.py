@@ -15,7 +15,7 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.core.policies import review
 from rs3gw.s3.models import S3User
-from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
+from rs3gw.storage.quota_fields import QuotaSerializer, pop_quota
 
 _POLICY_NAME = OpenApiParameter("name", str, OpenApiParameter.PATH, description="Its name.")
 
@@ -122,7 +122,7 @@ class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Us
     def partial_update(self, request: Request, data: Data, user_id: str) -> object:
         """Change the display name, e-mail address, quota, groups or policies, disable or enable."""
         user = self.get_object()
-        quota = wanted_quota(user, data)
+        quota = pop_quota(user, data)
         return users.update_user(user, **data, quota=quota, author=author_of(request))
 
     def perform_destroy(self, instance: S3User) -> None:

@@ -111,7 +111,10 @@ class _DryRun:
 
     def _history_of(self, key: str) -> Collection[str]:
         if self._bucket.history and key != self._history_key:
-            self._history_key, self._in_history = key, past_versions.needed_ids(self._bucket, key)
+            self._history_key, self._in_history = (
+                key,
+                past_versions.protected_version_ids(self._bucket, key),
+            )
         return self._in_history
 
     def _count_transitions(self, group: VersionGroup, deleted: Collection[str]) -> bool:

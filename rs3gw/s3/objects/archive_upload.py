@@ -67,7 +67,7 @@ def _members(
     request: S3Request, archive: blobs.StagedBody, key: bytes
 ) -> Iterator[archives.Member]:
     return archives.members(
-        encrypted_bodies.open_stream(_read_staged(archive), key),
+        encrypted_bodies.decrypt_stream(_read_staged(archive), key),
         prefix=decode_header_utf8(request.headers.get(PREFIX, "")),
         with_directories=not is_header_true(request.headers, IGNORE_DIRS),
         bytes_max=settings.RS3GW_OBJECT_SIZE_MAX_BYTES,

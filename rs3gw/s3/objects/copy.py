@@ -63,7 +63,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
         request, authorization.Target(bucket, key, version_id), current
     )
     if snapshot:
-        past_versions.check_moment(*snapshot)
+        past_versions.validate_point_in_time(*snapshot)
     if version_id is not None and current is not None and current.is_delete_marker:
         raise S3Error(
             "InvalidRequest",

@@ -35,7 +35,7 @@ def start(
 def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
     if not job.total_objects:
-        job.total_objects, job.total_bytes = usage.count_below(bucket, job.key)
+        job.total_objects, job.total_bytes = usage.count_under_prefix(bucket, job.key)
     versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
     if not bulk_jobs.delete_all(turn, bucket, versions, permanently=bool(bucket.versioning)):
         return

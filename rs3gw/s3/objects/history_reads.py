@@ -11,7 +11,7 @@ from rs3gw.s3.authorization import Target
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
 from rs3gw.storage import past_versions, selectors
-from rs3gw.storage.core.bucket_name_rules import split_past_name
+from rs3gw.storage.core.bucket_name_rules import parse_point_in_time_name
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
@@ -32,7 +32,7 @@ def resolve_snapshot(name: str) -> tuple[Bucket, datetime] | None:
     if selectors.find_bucket(name) is not None:
         return None
     try:
-        parts = split_past_name(name)
+        parts = parse_point_in_time_name(name)
     except ValueError:
         message = "Write a valid time in UTC, such as photos--at-20261222-1000."
         raise S3Error("InvalidBucketName", message) from None
@@ -56,7 +56,7 @@ def authorize(request: S3Request, operation: str) -> None:
             f"Send {operation} to {bucket.name}.",
         )
     authorization.authorize(request, _BUCKET_OPERATIONS.get(operation, operation))
-    past_versions.check_moment(bucket, moment)
+    past_versions.validate_point_in_time(bucket, moment)
 
 
 def version_at(request: S3Request, target: Target, moment: datetime) -> str:
@@ -66,6 +66,6 @@ def version_at(request: S3Request, target: Target, moment: datetime) -> str:
     entry = past_versions.entry_at(bucket, key, moment)
     if entry is None or target.version_id not in (None, entry.version_id):
         authorization.require_action(request, "s3:ListBucketVersions", Target(bucket, prefix=key))
-        past_versions.check_moment(bucket, moment)
+        past_versions.validate_point_in_time(bucket, moment)
         raise NoSuchKey
     return entry.version_id

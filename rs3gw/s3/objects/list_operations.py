@@ -25,7 +25,7 @@ from rs3gw.s3.response import iso_date, owner_xml, xml_response
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.key_order import Page
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry
-from rs3gw.storage.listing import Listed
+from rs3gw.storage.listing import ListingRow
 
 KEYS_MAX = 1000
 BUCKETS_MAX = 10_000
@@ -134,13 +134,13 @@ def list_objects(request: S3Request) -> HttpResponse:
     has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
-        lines = list(map(Listed.of, page.entries))
+        lines = list(map(ListingRow.of, page.entries))
     elif has_metadata or has_transitions(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
-        lines = list(map(Listed.of, with_storage_classes(bucket, page.entries)))
+        lines = list(map(ListingRow.of, with_storage_classes(bucket, page.entries)))
     else:
-        page = listing.list_lines(**where)
+        page = listing.list_key_rows(**where)
         lines = page.entries
     if has_metadata:
         elements = (contents_xml([line], encoding, owner) for line in lines)
@@ -258,7 +258,7 @@ def _version_xml(entry: Entry, encoding: str, owner: str) -> str:
     )
 
 
-def contents_xml(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
+def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) -> str:
     """Return the objects of a page as XML.
 
     A page has up to a thousand objects, so what many of them share is made once.

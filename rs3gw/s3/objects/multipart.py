@@ -201,7 +201,9 @@ def _complete(
         completion=multipart_uploads.Completion(
             parts=[(part.number, part.etag) for part in named],
             checksums=checksums,
-            condition=write_condition({**uploads.conditions_in(upload.headers), **request.headers}),
+            condition=write_condition(
+                {**uploads.stored_conditions(upload.headers), **request.headers}
+            ),
         ),
     )
     request.stored_bytes = entry.size_bytes

@@ -66,7 +66,7 @@ class Selection:
         """Return how many objects there are now, or how many versions, and their bytes."""
         which = {} if all_versions else {"is_latest": True, "state": "live"}
         sums = [
-            usage.count_below(self.bucket, key, **which, **only)
+            usage.count_under_prefix(self.bucket, key, **which, **only)
             for key, is_folder in self._paths()
             for only in [{} if is_folder else {"key": key}]
         ]

@@ -37,7 +37,7 @@ from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, body_upkeep, selectors, unused_bodies
-from rs3gw.storage.core.attribute_merging import Mark
+from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import StorageError
 
@@ -144,7 +144,7 @@ class _JobRun:
         current = moved_versions.find_live_version(entry.actor, entry.seq)
         if tier.uid in self.failed or current is None or not may_move(current, tier):
             return
-        store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
+        store, mark = open_store(tier), TierMark(former.move + 1, tier.uid, tier.name)
         for copy, size in moved_versions.copies_of(entry, mark.move).items():
             # An interrupted move has left some parts there.
             if not (entry.parts and store.is_intact(copy, size, self.paced)):
@@ -169,20 +169,20 @@ class _JobRun:
             elif not mark.uid or (
                 tier is not None
                 and self.is_acting
-                and moved_versions.write_mark(entry, Mark(mark.move + 1))
+                and moved_versions.write_mark(entry, TierMark(mark.move + 1))
             ):
                 lacking = [
                     one
                     for one in entry.bodies()
-                    if body_checks.verdict_of(*one) == BodyAction.FETCH
+                    if body_checks.required_action(*one) == BodyAction.FETCH
                 ]
-                transfers.note_missing(lacking, is_urgent=False)
+                transfers.queue_missing(lacking, is_urgent=False)
             self.set_position(position)
             if not self.turn.should_continue():
                 return False
         return True
 
-    def _free_local_files(self, entry: Entry, mark: Mark, moved_at: float) -> None:
+    def _free_local_files(self, entry: Entry, mark: TierMark, moved_at: float) -> None:
         tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
         for copy, size in moved_versions.copies_of(entry, mark.move).items():
             sha256, arrived_at = copy.sha256, 0.0
@@ -194,7 +194,7 @@ class _JobRun:
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
-            with unused_bodies.unless_held() as may_drop:
+            with unused_bodies.try_collector_lock() as may_drop:
                 is_spare = may_drop and not moved_bodies.is_needed_on_disk(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)

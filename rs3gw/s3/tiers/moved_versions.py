@@ -18,7 +18,7 @@ from rs3gw.common import clock, hlc, identity
 from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import clock_shards, commit, rows, version_attributes
-from rs3gw.storage.core.attribute_merging import TIER, Attribute, Mark
+from rs3gw.storage.core.attribute_merging import TIER, Attribute, TierMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, VersionAttribute
 
@@ -51,7 +51,7 @@ def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
     return {Copy(name, entry.actor, entry.seq, move): size for name, size in entry.bodies() if size}
 
 
-def iter_marked_versions(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
+def iter_marked_versions(after: int = 0) -> Iterator[tuple[int, Entry, TierMark, float]]:
     """Yield every version that was ever moved: its position, entry, mark, and time of the move."""
     query = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
     while page := list(query.filter(pk__gt=after)[:PAGE_ROWS]):
@@ -59,17 +59,17 @@ def iter_marked_versions(after: int = 0) -> Iterator[tuple[int, Entry, Mark, flo
             for entry in rows.intact_entries(rows.read_rows([one.row])):
                 if (entry.actor, entry.seq) == (one.actor, one.seq):
                     moved_at = hlc.physical_ms(one.set_hlc) / 1000
-                    yield one.pk, entry, Mark.from_json(one.value), moved_at
+                    yield one.pk, entry, TierMark.from_json(one.value), moved_at
         after = page[-1].pk
 
 
 def abandon_move(copy: Copy) -> None:
     """If the move that made a copy was never finished, consume its number, so that it never is."""
     if entry := find_live_version(copy.actor, copy.seq):
-        write_mark(entry, Mark(copy.move))
+        write_mark(entry, TierMark(copy.move))
 
 
-def write_mark(entry: Entry, mark: Mark) -> bool:
+def write_mark(entry: Entry, mark: TierMark) -> bool:
     """Record a move for all nodes, unless the version or the class has changed since."""
     write_modes.require_writable()
     bucket = Bucket.objects.get(pk=entry.bucket_id)
@@ -81,7 +81,7 @@ def write_mark(entry: Entry, mark: Mark) -> bool:
         is_next = tier_mark(entry.actor, entry.seq).move == mark.move - 1
         if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not target.exists()):
             return False
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         attribute = Attribute(TIER, mark.to_json(), stamp)
         version_attributes.write(version_attributes.VersionDot(entry.actor, entry.seq), attribute)
         node, region = identity.load().node_id, settings.RS3GW_REGION

@@ -39,6 +39,6 @@ def make(directory: Path, nodes: Iterable[tuple[str, str]] = ()) -> CertificateF
     ca = authority.create(now)
     ca.issue([], HOSTS, days=VALID_DAYS, now=now).write(directory)
     for region, node_id in nodes:
-        uri = certificate_names.uri_of(region, node_id)
+        uri = certificate_names.node_uri(region, node_id)
         ca.issue([uri], HOSTS, days=VALID_DAYS, now=now).write(directory / node_id)
     return files_in(directory)

@@ -17,7 +17,7 @@ COMPLIANCE = "COMPLIANCE"
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class TierMark:
     """The value of `TIER`: where the bytes of a version are.
 
     Attributes:
@@ -33,7 +33,7 @@ class Mark:
         return {"move": self.move} | ({"uid": self.uid, "name": self.name} if self.uid else {})
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Mark":
+    def from_json(cls, value: Mapping[str, Any]) -> "TierMark":
         return cls(int(value.get("move", 0)), str(value.get("uid", "")), str(value.get("name", "")))
 
 
@@ -70,11 +70,11 @@ def supersedes(incoming: Attribute, current: Attribute) -> bool:
 
 def _rank(attribute: Attribute) -> tuple[str, int, tuple[int, int, int]]:
     floor = str(attribute.value.get("floor", "")) if attribute.name == RETENTION else ""
-    move = Mark.from_json(attribute.value).move if attribute.name == TIER else 0
+    move = TierMark.from_json(attribute.value).move if attribute.name == TIER else 0
     return floor, move, attribute.stamp.order_key()
 
 
-def applied(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHeaders:
+def apply_attributes(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHeaders:
     """Return the headers of a version with these attributes set."""
     for attribute in attributes:
         value = attribute.value
@@ -88,5 +88,5 @@ def applied(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHe
         elif attribute.name == LEGAL_HOLD:
             headers = replace(headers, lock={**headers.lock, "hold": str(value.get("hold", ""))})
         elif attribute.name == TIER:
-            headers = replace(headers, tier=Mark.from_json(value).name)
+            headers = replace(headers, tier=TierMark.from_json(value).name)
     return headers

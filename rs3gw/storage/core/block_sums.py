@@ -46,7 +46,7 @@ def crc(data: bytes | memoryview, former: int = 0) -> int:
     return int(crt.crc64nvme(data, former))
 
 
-class Summing:
+class BlockHasher:
     """Computes the block checksums while a body arrives."""
 
     def __init__(self) -> None:
@@ -62,7 +62,7 @@ class Summing:
                 self._sums.append(self._block_crc)
                 self._block_crc = self._filled_bytes = 0
                 if len(self._sums) == BLOCKS_MAX:
-                    self._double()
+                    self._double_block_size()
 
     def _pieces(self, view: memoryview) -> Iterator[memoryview]:
         """Yield bytes up to the end of each block."""
@@ -71,7 +71,7 @@ class Summing:
             yield view[:room]
             view = view[room:]
 
-    def _double(self) -> None:
+    def _double_block_size(self) -> None:
         """Double the block size by combining each pair of blocks."""
         halves = zip(self._sums[::2], self._sums[1::2], strict=True)
         self._sums = [combine("crc64nvme", a, b, self._block_bytes) for a, b in halves]

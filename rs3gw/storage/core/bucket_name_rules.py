@@ -48,13 +48,13 @@ def check_new_bucket_name(name: str) -> str:
     return check_bucket_name(name)
 
 
-def past_name(name: str, moment: datetime) -> str:
+def point_in_time_name(name: str, moment: datetime) -> str:
     """Return the name under which S3 clients read a bucket as it was at a time in UTC."""
     return f"{name}{PAST_MARK}{moment:%Y%m%d-%H%M%S}".removesuffix("00")
 
 
-def split_past_name(name: str) -> tuple[str, datetime] | None:
-    """Return bucket and time of a `past_name`; raise `ValueError` if there is no such time."""
+def parse_point_in_time_name(name: str) -> tuple[str, datetime] | None:
+    """Return bucket and time of a `point_in_time_name`; raise `ValueError` for an invalid time."""
     match = _PAST.fullmatch(name)
     if match is None:
         return None

@@ -119,7 +119,7 @@ def _multiply(left: Matrix, right: Matrix) -> Matrix:
 
 
 @lru_cache(maxsize=64)
-def _zeros(algorithm: str, size_bytes: int) -> Matrix:
+def _zero_padding_matrix(algorithm: str, size_bytes: int) -> Matrix:
     """Return the map that so many zero bytes apply to a CRC."""
     polynomial, width = _POLYNOMIALS[algorithm]
     power: Matrix = (polynomial, *(1 << bit for bit in range(width - 1)))
@@ -135,7 +135,7 @@ def _zeros(algorithm: str, size_bytes: int) -> Matrix:
 
 def combine(algorithm: str, first: int, second: int, second_bytes: int) -> int:
     """Return the CRC of two joined texts, from their CRCs and the length of the second."""
-    return _apply(_zeros(algorithm, second_bytes), first) ^ second
+    return _apply(_zero_padding_matrix(algorithm, second_bytes), first) ^ second
 
 
 def combine_all(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:

@@ -28,7 +28,7 @@ _PLAIN = (
 )
 
 
-def identity_of(key: str, stamps: Iterable[Stamp]) -> str:
+def conflict_id(key: str, stamps: Iterable[Stamp]) -> str:
     """Return the id of a conflict, which is the same on every node.
 
     It leaves out the bucket: dots are unique, and two incarnations of a bucket may be merged.

@@ -74,10 +74,10 @@ def parse_rule(text: str) -> Sequence[Rank]:
         raise BadRule(
             f"A rule has at most {RULE_CHARS_MAX} characters and {PREFERENCES_MAX} preferences."
         )
-    return [_preference(part) for part in parts]
+    return [_parse_preference(part) for part in parts]
 
 
-def choose(ranks: Sequence[Rank], candidates: Sequence[Candidate]) -> int:
+def preferred_index(ranks: Sequence[Rank], candidates: Sequence[Candidate]) -> int:
     """Return the index of the preferred value; an object always wins against a delete.
 
     Where all preferences see no difference, the last write wins.
@@ -90,17 +90,17 @@ def choose(ranks: Sequence[Rank], candidates: Sequence[Candidate]) -> int:
     return max(range(len(candidates)), key=sort_key)
 
 
-def _preference(part: str) -> Rank:
+def _parse_preference(part: str) -> Rank:
     word, _, rest = part.partition(" ")
     if part in _PLAIN:
         return _PLAIN[part]
     choices = [choice.strip() for choice in rest.split(",") if choice.strip()]
     if word in {"region", "type"} and 0 < len(choices) <= CHOICES_MAX:
-        return _in_order(choices, _is_region if word == "region" else _is_type)
+        return _rank_by_choices(choices, _is_region if word == "region" else _is_type)
     match = _METADATA.fullmatch(part)
     if match is None:
         raise BadRule(f"{part[:80]!r} is not a preference. Use {SYNTAX}.")
-    return _by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
+    return _rank_by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
 
 
 def _is_region(value: Candidate, name: str) -> bool:
@@ -113,7 +113,7 @@ def _is_type(value: Candidate, pattern: str) -> bool:
     return value.content_type.partition(";")[0].strip() == pattern
 
 
-def _in_order(choices: Sequence[str], fits: Callable[[Candidate, str], bool]) -> Rank:
+def _rank_by_choices(choices: Sequence[str], fits: Callable[[Candidate, str], bool]) -> Rank:
     def rank(value: Candidate) -> int:
         places = (index for index, choice in enumerate(choices) if fits(value, choice))
         return -next(places, len(choices))
@@ -121,7 +121,7 @@ def _in_order(choices: Sequence[str], fits: Callable[[Candidate, str], bool]) ->
     return rank
 
 
-def _by_metadata(name: str, *, is_greatest: bool) -> Rank:
+def _rank_by_metadata(name: str, *, is_greatest: bool) -> Rank:
     """Rank by a field: numbers before texts, and a value without the field last."""
 
     def rank(value: Candidate) -> tuple[int, float, tuple[int, ...]]:

@@ -11,7 +11,7 @@ from enum import StrEnum
 from functools import lru_cache
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage.core.conflict_preferences import Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import Candidate, parse_rule, preferred_index
 from rs3gw.storage.core.siblings import Sibling, last_write
 
 
@@ -104,9 +104,9 @@ def parse_strategy(text: str) -> Strategy:
 # Returns the index of the winner, or None to leave the decision to a person.
 Resolver = Callable[[Sequence[Candidate]], int | None]
 # Returns one `Candidate` for each value, in the same order.
-Describe = Callable[[Sequence[Sibling]], Sequence[Candidate]]
+ToCandidates = Callable[[Sequence[Sibling]], Sequence[Candidate]]
 # Returns the function that is registered here under a path and version; raises when there is none.
-Find = Callable[[str, str], Resolver]
+FindResolver = Callable[[str, str], Resolver]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +129,9 @@ def first_write(siblings: Iterable[Sibling]) -> Sibling:
     return min(siblings, key=lambda s: (s.is_delete(), s.stamp.order_key()))
 
 
-def decide(text: str, siblings: Sequence[Sibling], describe: Describe, find: Find) -> Decision:
+def decide(
+    text: str, siblings: Sequence[Sibling], describe: ToCandidates, find: FindResolver
+) -> Decision:
     """Return which of concurrent values readers see; their order does not matter.
 
     Args:
@@ -145,17 +147,19 @@ def decide(text: str, siblings: Sequence[Sibling], describe: Describe, find: Fin
     if strategy.kind == ConflictResolution.FIRST_WRITE_WINS:
         return Decision(winner=first_write(siblings))
     if strategy.kind == ConflictResolution.CUSTOM:
-        return _custom(strategy, siblings, describe, find)
+        return _decide_by_resolver(strategy, siblings, describe, find)
     is_open = strategy.kind == ConflictResolution.VECTOR_CLOCK_MERGE
     return Decision(winner=last_write(siblings), is_open=is_open)
 
 
-def _custom(
-    strategy: Strategy, siblings: Sequence[Sibling], describe: Describe, find: Find
+def _decide_by_resolver(
+    strategy: Strategy, siblings: Sequence[Sibling], describe: ToCandidates, find: FindResolver
 ) -> Decision:
     ordered = sorted(siblings, key=lambda s: s.stamp.order_key())
     if not strategy.is_function():
-        return Decision(winner=ordered[choose(parse_rule(strategy.resolver), describe(ordered))])
+        return Decision(
+            winner=ordered[preferred_index(parse_rule(strategy.resolver), describe(ordered))]
+        )
     try:
         index = find(strategy.resolver, strategy.version)(describe(ordered))
         if index is None:

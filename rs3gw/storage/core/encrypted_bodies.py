@@ -20,7 +20,7 @@ KEY_BYTES = 32
 _STORED_FRAME_BYTES = FRAME_BYTES + TAG_BYTES
 
 
-class SealedBodyBroken(Exception):
+class DecryptionFailed(Exception):
     """A body is damaged, or was encrypted with another key."""
 
 
@@ -46,7 +46,7 @@ def frame_count(size_bytes: int) -> int:
     return max(1, -(-size_bytes // FRAME_BYTES))
 
 
-def sealed_size(size_bytes: int) -> int:
+def encrypted_size(size_bytes: int) -> int:
     """Return how many bytes a plaintext of this size takes when it is stored."""
     return HEAD_BYTES + size_bytes + TAG_BYTES * frame_count(size_bytes)
 
@@ -56,7 +56,7 @@ def frame_span(start: int, length: int, size_bytes: int) -> FrameSpan:
     assert start >= 0 and 0 < length <= size_bytes - start
     first, last = start // FRAME_BYTES, (start + length - 1) // FRAME_BYTES
     offset = HEAD_BYTES + first * _STORED_FRAME_BYTES
-    end = min(HEAD_BYTES + (last + 1) * _STORED_FRAME_BYTES, sealed_size(size_bytes))
+    end = min(HEAD_BYTES + (last + 1) * _STORED_FRAME_BYTES, encrypted_size(size_bytes))
     return FrameSpan(first, offset, end - offset, start - first * FRAME_BYTES)
 
 
@@ -68,7 +68,7 @@ def _associated_data(*, is_last: bool) -> bytes:
     return MAGIC + (b"last" if is_last else b"more")
 
 
-def seal(chunks: Iterable[bytes], key: bytes, salt: bytes) -> Iterator[bytes]:
+def encrypt_stream(chunks: Iterable[bytes], key: bytes, salt: bytes) -> Iterator[bytes]:
     """Encrypt chunks of any sizes; the salt is random, and never used twice with one key."""
     assert len(key) == KEY_BYTES and len(salt) == SALT_BYTES
     cipher = AESGCM(key)
@@ -93,11 +93,11 @@ def salt_of(head: bytes) -> bytes:
         SealedBodyBroken: The bytes are not the head of a sealed body.
     """
     if len(head) != HEAD_BYTES or not head.startswith(MAGIC):
-        raise SealedBodyBroken("the body does not begin with an encryption header")
+        raise DecryptionFailed("the body does not begin with an encryption header")
     return head[len(MAGIC) :]
 
 
-def open_frames(
+def decrypt_frames(
     stored: Iterable[bytes], key: bytes, salt: bytes, *, first_frame: int, size_bytes: int
 ) -> Iterator[bytes]:
     """Decrypt consecutive frames; `size_bytes` is the size of the whole plaintext.
@@ -118,10 +118,10 @@ def open_frames(
     if number == last and buffer:
         yield _decrypt(cipher, salt, number, bytes(buffer), is_last=True)
     elif buffer:
-        raise SealedBodyBroken("the body ends in the middle of a frame")
+        raise DecryptionFailed("the body ends in the middle of a frame")
 
 
-def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
+def decrypt_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
     """Decrypt a whole body of unknown size.
 
     Raises:
@@ -140,11 +140,11 @@ def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
             del buffer[:_STORED_FRAME_BYTES]
             number += 1
     if not salt:
-        raise SealedBodyBroken("it ends before its first frame")
+        raise DecryptionFailed("it ends before its first frame")
     yield _decrypt(cipher, salt, number, bytes(buffer), is_last=True)
 
 
-def open_range(
+def decrypt_range(
     stored: Iterable[bytes], key: bytes, salt: bytes, *, start: int, length: int, size_bytes: int
 ) -> Iterator[bytes]:
     """Decrypt a range from the bytes that `frame_span` names for the same arguments.
@@ -154,18 +154,18 @@ def open_range(
     """
     span = frame_span(start, length, size_bytes)
     skip_bytes, left_bytes = span.skip_bytes, length
-    for plain in open_frames(
+    for plain in decrypt_frames(
         stored, key, salt, first_frame=span.first_frame, size_bytes=size_bytes
     ):
         piece = plain[skip_bytes : skip_bytes + left_bytes]
         skip_bytes, left_bytes = 0, left_bytes - len(piece)
         yield piece
     if left_bytes:
-        raise SealedBodyBroken("the body ends too early")
+        raise DecryptionFailed("the body ends too early")
 
 
 def _decrypt(cipher: AESGCM, salt: bytes, number: int, frame: bytes, *, is_last: bool) -> bytes:
     try:
         return cipher.decrypt(_nonce(salt, number), frame, _associated_data(is_last=is_last))
     except InvalidTag:
-        raise SealedBodyBroken(f"frame {number} is damaged or was altered") from None
+        raise DecryptionFailed(f"frame {number} is damaged or was altered") from None

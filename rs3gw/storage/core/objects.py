@@ -8,13 +8,13 @@ from typing import Any
 
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage.core import placing, row_sums
-from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
 MODIFIED_MS = "modified_ms"
-RIVALS_MAX = 1000
+CONCURRENT_WRITES_MAX = 1000
 AUTHOR_CHARS_MAX = 150
 TEXT_FIELDS = (
     "content_type",
@@ -28,8 +28,8 @@ TEXT_FIELDS = (
     "owner",
     "tier",
 )
-FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original")
-_MAPPING_FIELDS = (*FACT_FIELDS, "metadata", "tags")
+STRUCTURED_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original")
+_MAPPING_FIELDS = (*STRUCTURED_FIELDS, "metadata", "tags")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,7 +86,7 @@ class ObjectHeaders:
     def _changed_fields(self) -> dict[str, Any]:
         return {
             name: value if isinstance(value, str) else dict(value)
-            for name in TEXT_FIELDS + FACT_FIELDS
+            for name in TEXT_FIELDS + STRUCTURED_FIELDS
             if (value := getattr(self, name)) != getattr(NO_HEADERS, name)
         }
 
@@ -101,7 +101,7 @@ class ObjectHeaders:
     ) -> "ObjectHeaders":
         """Read what `to_json` wrote, and ignore unknown fields."""
         known: dict[str, Any] = {n: str(text) for n, text in headers.items() if n in TEXT_FIELDS}
-        known |= {name: dict(headers[name]) for name in FACT_FIELDS if name in headers}
+        known |= {name: dict(headers[name]) for name in STRUCTURED_FIELDS if name in headers}
         return cls(**known, metadata=dict(metadata), tags=dict(tags))
 
 
@@ -142,7 +142,7 @@ class PartInfo:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Settlement:
+class ResolvedConflict:
     """The conflict that a write has settled.
 
     Attributes:
@@ -158,15 +158,15 @@ class Settlement:
         return {"writes": writes} | ({"by": self.by} if self.by else {})
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Settlement | None":
+    def from_json(cls, value: Mapping[str, Any]) -> "ResolvedConflict | None":
         """Return what `to_json` wrote, None for an empty object.
 
         Raises:
             ValueError: The writes are none, or too many.
         """
         numbers = value.get("writes", [])
-        if len(numbers) > RIVALS_MAX:
-            raise ValueError(f"a conflict of more than {RIVALS_MAX} writes")
+        if len(numbers) > CONCURRENT_WRITES_MAX:
+            raise ValueError(f"a conflict of more than {CONCURRENT_WRITES_MAX} writes")
         writes = tuple(Stamp(int(actor), int(seq), int(hlc)) for actor, seq, hlc in numbers)
         return (
             cls(writes=writes, by=str(value.get("by", ""))[:AUTHOR_CHARS_MAX]) if writes else None
@@ -217,7 +217,7 @@ class Entry:
     last_modified: datetime = datetime.fromtimestamp(0, UTC)
     origin_node: str = ""
     origin_region: str = ""
-    settles: Settlement | None = None
+    settles: ResolvedConflict | None = None
     placing: int = placing.HERE
 
     @property
@@ -252,4 +252,4 @@ class Entry:
 
     def stored_size(self, size_bytes: int) -> int:
         """Return the stored size of a body with this plaintext size."""
-        return sealed_size(size_bytes) if self.headers.encryption else size_bytes
+        return encrypted_size(size_bytes) if self.headers.encryption else size_bytes

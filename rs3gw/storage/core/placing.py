@@ -12,7 +12,7 @@ HERE = 1
 STAND_IN = 2**62
 
 
-def placed(decided_hlc: int, *, is_here: bool) -> int:
+def encode_placing(decided_hlc: int, *, is_here: bool) -> int:
     """Return the number of a decision.
 
     Args:
@@ -22,7 +22,7 @@ def placed(decided_hlc: int, *, is_here: bool) -> int:
     return 2 * decided_hlc + is_here
 
 
-def is_away(placing: int) -> bool:
+def is_removed(placing: int) -> bool:
     """Return whether a rule has removed the copy."""
     return placing % 2 == 0
 

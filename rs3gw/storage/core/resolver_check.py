@@ -14,12 +14,12 @@ ROUNDS = 100
 VALUES_MAX = 5
 
 
-def problem_of(resolve: Resolver, rng: random.Random) -> str:
+def find_resolver_defect(resolve: Resolver, rng: random.Random) -> str:
     """Return why a function cannot resolve conflicts, "" if it passes all tests."""
     for _ in range(ROUNDS):
         values = _random_values(rng)
         try:
-            problem = _problem_with(resolve, values, rng)
+            problem = _check_invariants(resolve, values, rng)
         except Exception as error:  # noqa: BLE001  (an operator's own code)
             return f"it fails with {type(error).__name__}: {error}"
         if problem:
@@ -27,7 +27,7 @@ def problem_of(resolve: Resolver, rng: random.Random) -> str:
     return ""
 
 
-def _problem_with(resolve: Resolver, values: Sequence[Candidate], rng: random.Random) -> str:
+def _check_invariants(resolve: Resolver, values: Sequence[Candidate], rng: random.Random) -> str:
     winner = _winner(resolve, values)
     if winner != _winner(resolve, values):
         return "it chooses differently when called twice with the same values"

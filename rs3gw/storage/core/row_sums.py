@@ -17,7 +17,7 @@ from zlib import crc32
 
 BUCKET_UNIT = 2**33
 # Places of JSON in a row of the index.
-JSON_PLACES = (7, 13, 14, 15, 16, 18, 22)
+JSON_COLUMN_INDEXES = (7, 13, 14, 15, 16, 18, 22)
 _encode = json.JSONEncoder(ensure_ascii=False).encode
 
 
@@ -30,41 +30,42 @@ def dump(value: object) -> str:
         [(name, text)] = value.items()
         if type(name) is str and type(text) is str:
             return f"{{{encode_basestring(name)}: {encode_basestring(text)}}}"
-    return _encode(_ordered(value))
+    return _encode(_jsonb_ordered(value))
 
 
-def _ordered(value: Any) -> Any:
+def _jsonb_ordered(value: Any) -> Any:
     """Return a value with its keys and numbers as PostgreSQL's `jsonb` has them."""
     if isinstance(value, dict):
-        names = sorted(value, key=_place) if len(value) > 1 else value
+        names = sorted(value, key=_jsonb_sort_key) if len(value) > 1 else value
         return {
-            name: item if type(item := value[name]) is str else _ordered(item) for name in names
+            name: item if type(item := value[name]) is str else _jsonb_ordered(item)
+            for name in names
         }
     if isinstance(value, list | tuple):
-        return [_ordered(item) for item in value]
-    return _number(repr(value)) if isinstance(value, float) else value
+        return [_jsonb_ordered(item) for item in value]
+    return _jsonb_number(repr(value)) if isinstance(value, float) else value
 
 
-def _place(name: str) -> tuple[int, bytes]:
+def _jsonb_sort_key(name: str) -> tuple[int, bytes]:
     text = name.encode()
     return len(text), text
 
 
-def _number(text: str) -> int | float:
+def _jsonb_number(text: str) -> int | float:
     """Return a number that has a point or an exponent; PostgreSQL writes whole ones without."""
     exact = Decimal(text)
     is_whole = exact.is_finite() and exact == exact.to_integral_value()
     return int(exact) if is_whole else float(text)
 
 
-def of_row(row: Sequence[Any]) -> tuple[int, int]:
+def row_checksums(row: Sequence[Any]) -> tuple[int, int]:
     """Return `listed_sum` and `entry_sum` for the values of `rs3gw.storage.rows.ENTRY_COLUMNS`."""
     # fmt: off
     (_, bucket_id, key, version_id, actor, seq, hlc, context, state, etag, sha256, size_bytes,
      content_type, headers, metadata, tags, checksums, checksum_type, parts, origin_node,
      is_latest, origin_region, settles, placing) = row[:24]
     # fmt: on
-    # Every read runs this, so it repeats `suspects` and `of_history` instead of calling them.
+    # Hot path: `mismatched_keys` and `history_checksum` are inlined here.
     listed = f"{key}\0{state}\0{etag}\0{size_bytes}\0{hlc}\0{headers}\0{checksums}\0{checksum_type}"
     history = f"{key}\0{version_id}\0{actor}\0{seq}\0{hlc}\0{context}\0{state}\0{placing}"
     rest = (
@@ -77,7 +78,7 @@ def of_row(row: Sequence[Any]) -> tuple[int, int]:
     )
 
 
-def suspects(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
+def mismatched_keys(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
     """Return the keys of the rows of a listing that do not match their checksum.
 
     Args:
@@ -96,7 +97,7 @@ def suspects(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
     return found
 
 
-def of_history(key: str, values: Sequence[Any]) -> int:
+def history_checksum(key: str, values: Sequence[Any]) -> int:
     """Return 31 bits of the CRC of the columns that writers read.
 
     Args:
@@ -113,24 +114,24 @@ def is_intact(row: Sequence[Any]) -> bool:
     if None in sums:
         return True
     try:
-        return of_row(row) == sums or of_row(in_form(row)) == sums
+        return row_checksums(row) == sums or row_checksums(normalize_json(row)) == sums
     except (TypeError, ValueError):
         # A value has the wrong type, or is not UTF-8.
         return False
 
 
-def in_form(row: Sequence[Any]) -> list[Any]:
+def normalize_json(row: Sequence[Any]) -> list[Any]:
     """Return a row with its JSON formatted for the checksums; invalid JSON stays as it is."""
     found = list(row)
-    for place in JSON_PLACES:
+    for place in JSON_COLUMN_INDEXES:
         try:
-            found[place] = dump(json.loads(found[place], parse_float=_number))
+            found[place] = dump(json.loads(found[place], parse_float=_jsonb_number))
         except (ValueError, RecursionError):
             continue
     return found
 
 
-def has_wrong_mark(row: Sequence[Any]) -> bool:
+def has_wrong_latest_flag(row: Sequence[Any]) -> bool:
     """Return whether `is_latest` is the only damaged column of a row."""
     other = [*row[:20], not row[20], *row[21:]]
     return None not in (row[24], row[25]) and not is_intact(row) and is_intact(other)

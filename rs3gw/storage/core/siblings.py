@@ -59,9 +59,9 @@ class Sibling:
     is_latest: bool | None = field(default=None, compare=False)
 
     @property
-    def is_away(self) -> bool:
+    def is_removed(self) -> bool:
         """Return whether it stands for a copy that was taken away; it then reads as a delete."""
-        return placing.is_away(self.placing)
+        return placing.is_removed(self.placing)
 
     @property
     def row_dot(self) -> Dot:
@@ -93,7 +93,7 @@ class JoinResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Newer:
+class ConcurrentWinner:
     """A concurrent value that a node shows instead of a change that it has received.
 
     Attributes:
@@ -125,7 +125,7 @@ def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:
     """
     stamp = incoming.stamp
     same = [s for s in current if (s.stamp.actor, s.stamp.seq) == (stamp.actor, stamp.seq)]
-    if any(_decided(s) >= _decided(incoming) for s in same):
+    if any(_placing_rank(s) >= _placing_rank(incoming) for s in same):
         return JoinResult(tuple(current), (), "duplicate")
     if not same and key_context(current).covers(stamp.actor, stamp.seq):
         return JoinResult(tuple(current), (), "superseded")
@@ -136,13 +136,13 @@ def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:
     return JoinResult(tuple(siblings), dropped, "applied")
 
 
-def _decided(sibling: Sibling) -> tuple[int, bool, Dot]:
+def _placing_rank(sibling: Sibling) -> tuple[int, bool, Dot]:
     """Return the rank of a state of a write; the greater one wins."""
     return sibling.placing, sibling.is_marker, sibling.stand_in
 
 
 # Chooses one of several concurrent values; a function of their set alone, whatever the order.
-Pick = Callable[[Sequence[Sibling]], Sibling]
+PickWinner = Callable[[Sequence[Sibling]], Sibling]
 
 
 def last_write(siblings: Iterable[Sibling]) -> Sibling:
@@ -150,7 +150,7 @@ def last_write(siblings: Iterable[Sibling]) -> Sibling:
     return max(siblings, key=lambda s: s.stamp.order_key())
 
 
-def rivals(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
+def concurrent_values(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
     """Return the values that no other value has seen, in a fixed order.
 
     The newest value has usually seen all others, so that is checked first.
@@ -168,7 +168,7 @@ def rivals(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
     return tuple(sorted(found, key=lambda s: s.stamp.order_key()))
 
 
-def in_conflict(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
+def conflicting_values(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
     """Return the concurrent values of a key, in a fixed order; () if there is no conflict.
 
     Deleted versions and removed copies do not compete, and deletes alone are no conflict.
@@ -178,13 +178,13 @@ def in_conflict(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
     values = [
         s
         for s in siblings
-        if not s.is_away and (not s.is_tombstone or s.version_id == NULL_VERSION)
+        if not s.is_removed and (not s.is_tombstone or s.version_id == NULL_VERSION)
     ]
-    found = rivals(values)
+    found = concurrent_values(values)
     return found if len(found) > 1 and not all(s.is_delete() for s in found) else ()
 
 
-def winner(siblings: Iterable[Sibling], pick: Pick = last_write) -> Sibling | None:
+def winner(siblings: Iterable[Sibling], pick: PickWinner = last_write) -> Sibling | None:
     """Return the value of one version that counts, None when there is none.
 
     Args:
@@ -192,13 +192,13 @@ def winner(siblings: Iterable[Sibling], pick: Pick = last_write) -> Sibling | No
         pick: Chooses among concurrent values. A version with an id of its own was written once;
             of its values the last counts.
     """
-    values = _present(siblings)
+    values = _without_removed_copies(siblings)
     if len(values) < 2:
         return values[0] if values else None
     return pick(values) if values[0].version_id == NULL_VERSION else last_write(values)
 
 
-def _present(siblings: Iterable[Sibling]) -> list[Sibling]:
+def _without_removed_copies(siblings: Iterable[Sibling]) -> list[Sibling]:
     """Return the values without removed copies, unless there are no others.
 
     So removing a copy never hides a concurrent write.
@@ -206,10 +206,10 @@ def _present(siblings: Iterable[Sibling]) -> list[Sibling]:
     values = list(siblings)
     if len(values) < 2:
         return values
-    return [s for s in values if not s.is_away] or values
+    return [s for s in values if not s.is_removed] or values
 
 
-def latest(siblings: Iterable[Sibling], pick: Pick = last_write) -> Sibling | None:
+def latest(siblings: Iterable[Sibling], pick: PickWinner = last_write) -> Sibling | None:
     """Return the value of a key, with all its versions, that readers see without a version id.
 
     A version whose winner is a tombstone was deleted and steps back behind those that were not;
@@ -220,15 +220,15 @@ def latest(siblings: Iterable[Sibling], pick: Pick = last_write) -> Sibling | No
     for sibling in siblings:
         versions.setdefault(sibling.version_id, []).append(sibling)
     winners = [best for values in versions.values() if (best := winner(values, pick))]
-    shown = _present(rivals([s for s in winners if not s.is_tombstone]))
+    shown = _without_removed_copies(concurrent_values([s for s in winners if not s.is_tombstone]))
     if shown:
         return shown[0] if len(shown) == 1 else pick(shown)
     return last_write(winners) if winners else None
 
 
-def newer_than(
-    siblings: Sequence[Sibling], change: Sibling, pick: Pick = last_write
-) -> Newer | None:
+def concurrent_winner(
+    siblings: Sequence[Sibling], change: Sibling, pick: PickWinner = last_write
+) -> ConcurrentWinner | None:
     """Return what readers see of a key instead of a change that is in its set.
 
     None if they see the change, or a write that follows it.
@@ -246,10 +246,10 @@ def newer_than(
     is_there = any((s.stamp.actor, s.stamp.seq) == dot for s in siblings)
     if best is None or not is_there or best.history().covers(*dot):
         return None
-    return Newer(best.stamp.hlc, key_context(siblings), best.history())
+    return ConcurrentWinner(best.stamp.hlc, key_context(siblings), best.history())
 
 
-def is_followed(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:
+def is_superseded(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:
     """Return whether a later write has seen and replaced a value.
 
     Args:

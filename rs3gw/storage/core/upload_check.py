@@ -35,7 +35,7 @@ def parse_content(text: str) -> Content | None:
     return Content(etag=etag, size_bytes=int(size))
 
 
-def difference(sent: Content, stored: Content) -> str:
+def describe_mismatch(sent: Content, stored: Content) -> str:
     """Return how the stored object differs from the uploaded one; "" if no difference shows."""
     if None not in (sent.size_bytes, stored.size_bytes) and sent.size_bytes != stored.size_bytes:
         return f"it has {stored.size_bytes} bytes instead of {sent.size_bytes}"
@@ -46,7 +46,7 @@ def difference(sent: Content, stored: Content) -> str:
     return ""
 
 
-def is_proved(sent: Content, stored: Content) -> bool:
+def hashes_match(sent: Content, stored: Content) -> bool:
     """Return whether a hash proves that the endpoint has the uploaded bytes."""
     has_sha256 = bool(sent.sha256) and sent.sha256 == stored.sha256
     return has_sha256 or (_are_comparable(sent.etag, stored.etag) and sent.etag == stored.etag)

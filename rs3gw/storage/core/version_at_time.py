@@ -4,7 +4,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
-from rs3gw.storage.core.siblings import Sibling, rivals
+from rs3gw.storage.core.siblings import Sibling, concurrent_values
 
 DAYS_MAX = 36_500
 
@@ -37,5 +37,5 @@ def needed_versions(siblings: Sequence[Sibling], oldest_hlc: int) -> set[str]:
     values = [one for one in siblings if not one.is_tombstone]
     old = [one for one in values if one.stamp.hlc <= oldest_hlc]
     # Old delete markers that hide no version are not needed: the key is absent either way.
-    visible_then = () if all(one.is_marker for one in old) else rivals(old)
+    visible_then = () if all(one.is_marker for one in old) else concurrent_values(old)
     return {one.version_id for one in values if one.stamp.hlc > oldest_hlc or one in visible_then}

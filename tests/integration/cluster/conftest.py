@@ -104,7 +104,7 @@ def state_of():
     """Return how a node shows now."""
 
     def read(node_id="node-1"):
-        selectors.forget()
+        selectors.invalidate_cache()
         node = selectors.member(node_id)
         return node.state if node else None
 

@@ -4,7 +4,7 @@ import http.client
 import json
 import threading
 
-from cluster.core.gossip import answer, message_from_json
+from cluster.core.gossip import build_reply, message_from_json
 from cluster.core.membership import Membership, Status, record_from_json
 from cluster.core.node import Lifecycle
 from cluster.core.paxos import Ballot, Vote
@@ -53,7 +53,7 @@ class Peer:
     def on_gossip(self, data):
         message = message_from_json(data)
         self.learn(*message.records)
-        return answer(self.node_id, self.table, message).to_json()
+        return build_reply(self.node_id, self.table, message).to_json()
 
     def on_heartbeat(self, data):
         known = [r for r in self.table if r.incarnation == data["incarnation"]]

@@ -5,7 +5,7 @@ import secrets
 
 from django.test import Client
 
-from cluster.core.token_states import parse
+from cluster.core.token_states import parse_token
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from cluster.services import handover, join_tokens
 from rs3gw.common import clock
@@ -17,9 +17,9 @@ class Newcomer:
     """Signs with a token's key, and opens what it is given."""
 
     def __init__(self, token, node_id="new-1"):
-        self.token_id, secret = parse(token)
+        self.token_id, secret = parse_token(token)
         self.node_id = node_id
-        self.key = join_tokens.key_of(secret)
+        self.key = join_tokens.derive_token_key(secret)
         self.private_key = handover.new_private_key()
 
     def request(self, **changes):

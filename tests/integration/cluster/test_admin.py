@@ -74,7 +74,7 @@ def test_admin_of_removed_node_explains_refused_writes(seeded, browser):
     seeded("node-2")
     actor = member_table.own_row().actor
     gone = Removal(node_id="node-1", actor=actor, epoch=2, removed_by="ann", at_ms=1)
-    removal.absorb(Removals([gone]))
+    removal.merge_removals(Removals([gone]))
 
     page = browser.get(reverse("admin:cluster_node_changelist"))
     assert b"was removed from the cluster by ann (epoch 2)" in page.content

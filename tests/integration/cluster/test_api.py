@@ -35,7 +35,7 @@ def test_node_list_has_specified_fields(seeded, administrator):
 def test_failed_node_shows_as_failed(seeded, administrator):
     seeded("node-2")
     Node.objects.filter(node_id="node-2").update(liveness="failed")
-    selectors.forget()
+    selectors.invalidate_cache()
     nodes = administrator.get("/api/cluster/nodes").json()["nodes"]
 
     assert {n["node_id"]: n["state"] for n in nodes} == {"node-1": "active", "node-2": "failed"}

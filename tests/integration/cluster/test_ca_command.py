@@ -33,8 +33,8 @@ def test_ca_command_creates_issues_and_rotates(ca, tmp_path, settings):
     assert [path.stat().st_mode & 0o777 for path in secret] == [0o600, 0o600]
 
     settings.RS3GW_CLUSTER_TLS_DIR, settings.RS3GW_CLUSTER_TLS = str(folder), "require"
-    certificates.check()
-    assert certificates.problem() == ""
+    certificates.validate_certificates()
+    assert certificates.expiry_warning() == ""
 
     ca("rotate")
     assert len(ca("show").splitlines()) == 3
@@ -54,7 +54,7 @@ def test_node_refuses_to_start_with_wrong_certificate(ca, tmp_path, settings):
             ca("issue", "node-2")
         settings.RS3GW_CLUSTER_TLS_DIR = str(folder)
         with pytest.raises(SettingError, match=why):
-            certificates.check()
+            certificates.validate_certificates()
     settings.RS3GW_CLUSTER_TLS, settings.RS3GW_REGION_CA = "off", str(tmp_path / "none")
     with pytest.raises(SettingError, match="RS3GW_REGION_CA"):
-        certificates.check()
+        certificates.validate_certificates()

@@ -122,7 +122,7 @@ def test_celery_tasks_send_heartbeats_and_gossip(seeded, network):
 def test_metrics_count_nodes_in_every_state(seeded):
     seeded("node-2", "node-3")
     Node.objects.filter(node_id="node-2").update(liveness="failed")
-    selectors.forget()
+    selectors.invalidate_cache()
 
     assert selectors.node_counts() == {
         "starting": 0,

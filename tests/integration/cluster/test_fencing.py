@@ -45,7 +45,7 @@ def removed(seeded, ticker, hooks):
     """A region from which node-2 was removed while it was away; return it and node-3."""
     two, three = seeded("node-2", "node-3")
     Node.objects.filter(node_id="node-2").update(actor=512)
-    hooks.gossip_sections[removal.SECTION] = (removal.produce, removal.consume)
+    hooks.gossip_sections[removal.SECTION] = (removal.gossip_section, removal.merge_gossip_section)
     two.is_down = True
     ticker.run(20)
     three.received.clear()
@@ -104,10 +104,10 @@ def test_removed_node_may_rejoin_with_new_writer_id(removed, settings):
 def test_node_leaves_when_notified_of_its_removal(seeded, ticker, state_of):
     (two,) = seeded("node-2")
 
-    removal.notice_refusal(_refusal(_removal()))
+    removal.handle_removed_response(_refusal(_removal()))
 
     assert member_table.own_row().state == Lifecycle.LEFT
-    assert "was removed from the cluster by ann on node-2" in selectors.closed_because()
+    assert "was removed from the cluster by ann on node-2" in selectors.write_refusal_reason()
     assert NodeTransition.objects.first().reason == "was removed by ann on node-2, epoch 4"
     two.received.clear()
     ticker.run(6)
@@ -117,7 +117,7 @@ def test_node_leaves_when_notified_of_its_removal(seeded, ticker, state_of):
 def test_node_leaves_when_gossip_reports_its_removal(seeded):
     seeded("node-2")
 
-    removal.consume("node-2", [_removal().to_json()])
+    removal.merge_gossip_section("node-2", [_removal().to_json()])
 
     assert member_table.own_row().state == Lifecycle.LEFT
 
@@ -125,17 +125,17 @@ def test_node_leaves_when_gossip_reports_its_removal(seeded):
 def test_stale_refusal_for_other_writer_id_is_ignored(seeded):
     seeded("node-2")
 
-    removal.notice_refusal(_refusal(_removal(actor=512)))
-    removal.notice_refusal(b"421 Misdirected Request")
-    removal.notice_refusal(_refusal(_removal(node_id="node-7")))
+    removal.handle_removed_response(_refusal(_removal(actor=512)))
+    removal.handle_removed_response(b"421 Misdirected Request")
+    removal.handle_removed_response(_refusal(_removal(node_id="node-7")))
 
     assert member_table.own_row().state == Lifecycle.ACTIVE
-    assert selectors.closed_because() == ""
+    assert selectors.write_refusal_reason() == ""
 
 
 def test_restart_does_not_bring_a_removed_node_back(seeded, ticker):
     seeded("node-2")
-    removal.notice_refusal(_refusal(_removal()))
+    removal.handle_removed_response(_refusal(_removal()))
 
     joining.start()
     ticker.run(3)
@@ -146,7 +146,7 @@ def test_restart_does_not_bring_a_removed_node_back(seeded, ticker):
 def test_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     old = identity.load()
-    removal.notice_refusal(_refusal(_removal()))
+    removal.handle_removed_response(_refusal(_removal()))
     with pytest.raises(ClusterConflict, match="writer id"):
         joining.join()
     hooks.renew_writer_id = lambda: _write_next_identity(old)
@@ -155,7 +155,7 @@ def test_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_of
     ticker.run(2)
 
     assert state_of() is NodeState.ACTIVE
-    assert selectors.closed_because() == ""
+    assert selectors.write_refusal_reason() == ""
     assert two.table.get("node-1").facts.actor == old.actor + 256
 
 
@@ -165,7 +165,7 @@ def test_removed_node_rejoins_automatically_if_configured(seeded, ticker, hooks,
     old = identity.load()
     hooks.renew_writer_id = lambda: _write_next_identity(old)
 
-    removal.notice_refusal(_refusal(_removal()))
+    removal.handle_removed_response(_refusal(_removal()))
     ticker.run(3)
 
     assert member_table.own_row().state == Lifecycle.ACTIVE
@@ -175,22 +175,22 @@ def test_restarted_member_refuses_writes_until_compared_with_peers(seeded, ticke
     (two,) = seeded("node-2")
     joining.start()
 
-    assert "has just started" in selectors.closed_because()
+    assert "has just started" in selectors.write_refusal_reason()
     two.is_down = True
     ticker.run(2)
-    selectors.forget()
-    assert selectors.closed_because() == ""
+    selectors.invalidate_cache()
+    assert selectors.write_refusal_reason() == ""
 
 
 def test_new_node_is_copying_until_it_is_active(seeded, ticker):
     assert not selectors.is_copying()
     (two,) = seeded("node-2")
     Node.objects.filter(is_self=True).update(state=Lifecycle.JOINING, is_member=False)
-    selectors.forget()
+    selectors.invalidate_cache()
     assert selectors.is_copying()
-    assert selectors.closed_because() == ""
+    assert selectors.write_refusal_reason() == ""
     ticker.run(3)
-    selectors.forget()
+    selectors.invalidate_cache()
     assert not selectors.is_copying()
 
 
@@ -216,7 +216,7 @@ def test_node_with_stale_data_rejoins_and_stays_in_quorum_size(seeded, ticker, h
 @pytest.mark.parametrize(("metadata", "size"), [({"rs3gw.counted": "yes"}, 3), ({}, 2)])
 def test_member_with_new_disk_counts_in_quorum_size_but_cannot_confirm(seeded, metadata, size):
     seeded("node-3")
-    member_table.absorb([record("node-2", 1, is_member=True, actor=512)])
+    member_table.merge_peer_records([record("node-2", 1, is_member=True, actor=512)])
     assert selectors.read().quorum_size == 3
     again = record(
         "node-2",
@@ -241,7 +241,7 @@ def test_node_with_new_disk_announces_former_membership(settings, network, ticke
     two.is_down = False
     joining.start()
 
-    member_table.absorb(tuple(two.table))
+    member_table.merge_peer_records(tuple(two.table))
 
     assert own_labels(member_table.own_row().metadata) == {"rs3gw.counted": "yes"}
     ticker.run(3)

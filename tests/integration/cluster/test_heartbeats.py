@@ -193,11 +193,11 @@ def test_failure_rumour_about_recently_seen_peer_is_ignored(seeded, ticker, stat
     two, _ = seeded("node-2", "node-3")
     ticker.run(6)
     rumour = record("node-3", 1, status=Status.FAILED)
-    member_table.absorb([rumour])
+    member_table.merge_peer_records([rumour])
 
     assert state_of("node-3") is NodeState.ACTIVE
     Node.objects.filter(node_id="node-3").update(last_seen="2020-01-01T00:00:00Z")
-    member_table.absorb([rumour])
+    member_table.merge_peer_records([rumour])
     assert state_of("node-3") is NodeState.FAILED
 
 
@@ -268,8 +268,10 @@ def test_lost_compare_and_set_writes_no_history(seeded, row_of):
     first, second = row_of("node-2"), row_of("node-2")
     before = NodeTransition.objects.count()
 
-    assert member_table.change(first, {"liveness": Liveness.FAILED.value}, reason="is silent")
-    assert not member_table.change(second, {"liveness": Liveness.FAILED.value}, reason="is silent")
+    assert member_table.update_row(first, {"liveness": Liveness.FAILED.value}, reason="is silent")
+    assert not member_table.update_row(
+        second, {"liveness": Liveness.FAILED.value}, reason="is silent"
+    )
     assert NodeTransition.objects.count() == before + 1
 
 
@@ -278,7 +280,7 @@ def test_concurrent_heartbeat_prevents_marking_peer_failed(seeded, row_of):
     stale = row_of("node-2")
     Node.objects.filter(node_id="node-2").update(last_seen=clock.utcnow())
 
-    changed = member_table.change(
+    changed = member_table.update_row(
         stale, {"liveness": Liveness.FAILED.value}, reason="is silent", only_if_silent=True
     )
 
@@ -290,10 +292,12 @@ def test_state_history_is_bounded(seeded, row_of, monkeypatch):
     monkeypatch.setattr(member_table, "TRANSITIONS_MAX", 10)
     seeded("node-2")
     for _ in range(15):
-        member_table.change(
+        member_table.update_row(
             row_of("node-2"), {"liveness": Liveness.FAILED.value}, reason="is silent"
         )
-        member_table.change(row_of("node-2"), {"liveness": Liveness.ALIVE.value}, reason="is back")
+        member_table.update_row(
+            row_of("node-2"), {"liveness": Liveness.ALIVE.value}, reason="is back"
+        )
 
     assert NodeTransition.objects.count() == 10
 

@@ -72,10 +72,10 @@ def test_token_secret_is_neither_stored_nor_gossiped(seeded, make):
     token = make()
     secret = token.rpartition(".")[2]
 
-    told = repr(list(JoinToken.objects.values())) + repr(join_tokens.produce())
+    told = repr(list(JoinToken.objects.values())) + repr(join_tokens.gossip_section())
 
     assert secret not in told
-    assert join_tokens.key_of(secret) not in told
+    assert join_tokens.derive_token_key(secret) not in told
 
 
 def test_token_admits_only_one_node(seeded, make):
@@ -204,8 +204,8 @@ def test_malformed_join_request_returns_400(seeded, make, changes):
 def test_join_requests_are_rate_limited(seeded, make, monkeypatch):
     seeded()
     new = Newcomer(make())
-    strict, take = join_requests.Allowance(1), join_requests.Allowance.take
-    monkeypatch.setattr(join_requests.Allowance, "take", lambda _, who, now: take(strict, who, 0))
+    strict, take = join_requests.RateLimiter(1), join_requests.RateLimiter.take
+    monkeypatch.setattr(join_requests.RateLimiter, "take", lambda _, who, now: take(strict, who, 0))
 
     assert new.ask().status_code == 200
     assert new.ask().status_code == 429
@@ -215,7 +215,7 @@ def test_join_request_to_non_member_returns_503(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
     Node.objects.filter(is_self=True).update(state="joining")
-    selectors.forget()
+    selectors.invalidate_cache()
 
     assert new.ask().status_code == 503
 
@@ -223,16 +223,16 @@ def test_join_request_to_non_member_returns_503(seeded, make):
 def test_tokens_replicate_by_gossip(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
-    told = join_tokens.produce()
+    told = join_tokens.gossip_section()
     new.ask()
 
-    join_tokens.consume("node-2", told)
+    join_tokens.merge_gossip_section("node-2", told)
     assert _state(new) == TokenState.WAITING
 
     JoinToken.objects.all().delete()
-    join_tokens.consume("node-2", told)
+    join_tokens.merge_gossip_section("node-2", told)
     assert _state(new) == TokenState.OPEN
-    join_tokens.consume("node-2", [{"token_id": "no"}])
+    join_tokens.merge_gossip_section("node-2", [{"token_id": "no"}])
     assert JoinToken.objects.count() == 1
 
 
@@ -249,7 +249,7 @@ def test_voter_keeps_accepted_value_and_rejects_older_ballot(seeded, make):
     assert vote(1, one)["is_granted"]
     assert vote(3)["value"] == one
     assert not vote(2, two)["is_granted"]
-    assert token_votes.decide(token, two) == one
+    assert token_votes.agree_on_owner(token, two) == one
 
 
 def test_history_records_who_approved_node(seeded, make, ticker):
@@ -270,8 +270,8 @@ def test_old_tokens_are_deleted(seeded, make):
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(days=31))
     old = [join_tokens.token_of(row) for row in JoinToken.objects.all()]
 
-    join_tokens.forget_old()
-    join_tokens.absorb(old)
+    join_tokens.delete_expired()
+    join_tokens.merge_tokens(old)
 
     assert JoinToken.objects.count() == 0
 

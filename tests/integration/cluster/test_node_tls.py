@@ -30,7 +30,7 @@ class Region:
     def issue(self, node_id, *, days=30, region="us-east-1", age_days=0):
         """Write a node's files and return their folder."""
         now = clock.utcnow() - timedelta(days=age_days)
-        uri = certificate_names.uri_of(region, node_id)
+        uri = certificate_names.node_uri(region, node_id)
         folder = self.directory / node_id
         self.authority.issue([uri], HOSTS, days=days, now=now).write(folder)
         return folder
@@ -198,13 +198,13 @@ def test_only_valid_renewed_certificate_is_reloaded(region, use, listen):
 
     first = served()
     folder = region.issue("node-1", days=5)
-    certificates.own().reload()
+    certificates.node_tls().reload()
     second = served()
     assert second != first
-    assert "expires in 5 days" in certificates.problem()
+    assert "expires in 5 days" in certificates.expiry_warning()
 
     (folder / "tls.key").write_text("nonsense")
-    certificates.own().reload()
+    certificates.node_tls().reload()
     assert served() == second
 
 

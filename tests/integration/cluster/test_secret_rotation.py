@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from cluster import conf, selectors
-from cluster.core.signing_secrets import Use
+from cluster.core.signing_secrets import SecretUsage
 from cluster.models import ClusterSecret, Node
 from cluster.services import secret_rotation
 from rs3gw.common.environment import join_grant
@@ -25,7 +25,7 @@ def run_command(*args):
 
 def ping(secret):
     """Return the status that node-2 is answered when it signs with a secret."""
-    selectors.forget()
+    selectors.invalidate_cache()
     answer = PeerCaller("node-2", secret).send("GET", "/_cluster/ping")
     return answer.status_code if answer.status_code == 200 else answer.json()["code"]
 
@@ -53,13 +53,13 @@ def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, sett
     assert conf.keys.signing() == old, "node-2 does not have the new one yet"
     assert peer.table.get("node-1").facts.metadata["rs3gw.secrets"] == f"{newest} {first}"
 
-    peer_says(Use(newest, first))
+    peer_says(SecretUsage(newest, first))
     new = conf.keys.signing()
     assert new != old
     assert (ping(old), ping(new)) == (200, 200)
     assert ["node-2", "yes", first] in [line.split() for line in run_command("status").splitlines()]
 
-    peer_says(Use(newest, newest))
+    peer_says(SecretUsage(newest, newest))
     assert ping(old) == 200, "a request may be on its way"
     ClusterSecret.objects.filter(name=first).update(ends_at_ms=1)
     assert (ping(old), ping(new), ping("x" * 64)) == ("SecretReplaced", 200, "NotAPeer")
@@ -108,5 +108,5 @@ def test_node_joined_by_token_signs_with_granted_secret(settings, tmp_path):
         sealed_signing=join_grant.seal(later, settings.SECRET_KEY),
     )
     join_grant.save(tmp_path, given)
-    conf.forget()
+    conf.clear_cache()
     assert conf.keys.signing() == later

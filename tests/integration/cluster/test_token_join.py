@@ -44,7 +44,7 @@ def grant_response(body, *, token=TOKEN, cluster_id=None, **more):
         "cluster_id": cluster_id or conf.cluster_id_of(SECRET, "us-east-1"),
         **more,
     }
-    key = join_tokens.key_of(token.rpartition(".")[2])
+    key = join_tokens.derive_token_key(token.rpartition(".")[2])
     public_key = body["public_key"]
     sealed = handover.seal(json.dumps(given).encode(), public_key=public_key, token_key=key)
     answer = {"state": "used", "approved_by": "ann on node-2"}
@@ -73,7 +73,9 @@ def member(monkeypatch, settings, tmp_path):
 
 
 def join_with_token(said=None, seeds=("node-2:9001",), token=TOKEN):
-    return token_join.enter(token, seeds, report=(said if said is not None else []).append)
+    return token_join.join_with_token(
+        token, seeds, report=(said if said is not None else []).append
+    )
 
 
 def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
@@ -89,7 +91,7 @@ def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
     assert SECRET not in path.read_text()
     assert not (tmp_path / token_join.KEY_FILE_NAME).exists()
     assert "fingerprint" in said[0]
-    assert [line for line in said if "Waiting for approval" in line] == [token_join.WAITS]
+    assert [line for line in said if "Waiting for approval" in line] == [token_join.WAITING_MESSAGE]
     assert said[-1] == "Joined us-east-1, approved by ann on node-2."
 
 

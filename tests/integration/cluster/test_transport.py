@@ -89,7 +89,7 @@ def test_request_returns_status_headers_and_body(client, server):
 
 def test_callback_runs_while_waiting_for_response(client, server):
     seen = []
-    client.request("POST", "/echo", body=b"hello", meanwhile=lambda: seen.append(True))
+    client.request("POST", "/echo", body=b"hello", on_sent=lambda: seen.append(True))
     assert seen == [True]
 
 

@@ -134,7 +134,7 @@ def collector(port, patch):
 
 
 def other_region(port, _):
-    context = cluster_certificates.of_regions.__wrapped__().reload()
+    context = cluster_certificates.region_tls_context.__wrapped__().reload()
     plain = socket.create_connection(("127.0.0.1", port), 5)
     with context.wrap_socket(plain, server_hostname="127.0.0.1") as secure:
         secure.recv(1)

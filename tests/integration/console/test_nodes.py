@@ -48,14 +48,14 @@ def members(node, settings):
     PeerView.objects.create(
         observer="node-1", node_id="node-2", liveness="alive", reaches=True, since=now, told_at=now
     )
-    cluster.forget()
+    cluster.invalidate_cache()
     yield
 
 
 def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, console):
-    disk_space.consume("node-2", [5 * GIB, 100 * GIB])
-    disk_space.consume("node-2", [-1, "much"])
-    cluster.forget()
+    disk_space.merge_gossip_section("node-2", [5 * GIB, 100 * GIB])
+    disk_space.merge_gossip_section("node-2", [-1, "much"])
+    cluster.invalidate_cache()
     page = console.get(reverse("admin:nodes")).content.decode()
     assert "5.0 GiB free" in page
     assert "no further node may fail" in page
@@ -69,12 +69,12 @@ def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, cons
 
 
 def test_disk_space_is_not_reported_with_s3_body_store(members, console, settings):
-    disk_space.consume("node-2", [5 * GIB, 100 * GIB])
-    cluster.forget()
+    disk_space.merge_gossip_section("node-2", [5 * GIB, 100 * GIB])
+    cluster.invalidate_cache()
     settings.RS3GW_BODY_STORE = "s3"
-    assert disk_space.produce() is None
-    disk_space.consume("node-2", None)
-    cluster.forget()
+    assert disk_space.gossip_section() is None
+    disk_space.merge_gossip_section("node-2", None)
+    cluster.invalidate_cache()
     told = {n["node_id"]: n for n in console.get("/api/cluster/nodes").json()["nodes"]}
     assert [told[name]["disk_free_bytes"] for name in ("node-1", "node-2")] == [None, None]
     assert console.get(reverse("admin:nodes")).status_code == 200
@@ -91,7 +91,7 @@ def test_query_count_does_not_grow_with_nodes(members, console, monkeypatch):
             Node(node_id=name, state="active", is_member=True, last_seen=now, state_changed_at=now)
             for name in names
         )
-        cluster.forget()
+        cluster.invalidate_cache()
         with CaptureQueriesContext(connection) as queries:
             assert console.get(url).status_code == 200
         counts.append(len(queries))
@@ -110,7 +110,7 @@ def test_node_leave_is_previewed_started_and_cancelled(members, console, bucket)
     console.post(url)
     assert LeaveRun.objects.get().requested_by == "olga"
     Node.objects.filter(node_id="node-1").update(state="leaving")
-    cluster.forget()
+    cluster.invalidate_cache()
     assert "Resume" in console.get(reverse("admin:nodes")).content.decode()
     console.post(reverse("admin:node-step", args=["node-1", "resume"]))
     assert LeaveRun.objects.get().is_cancelled

@@ -192,7 +192,7 @@ def test_read_that_cannot_be_queued_is_counted_as_dropped(s3, hook, monkeypatch)
     put(s3, "k")
     subscribe(s3, rule("hook", "s3:ObjectAccessed:*"))
     with monkeypatch.context() as patch:
-        patch.setattr(commit, "run_soon", lambda _: False)
+        patch.setattr(commit, "run_in_background", lambda _: False)
         s3.head_object(**KEY)
     s3.head_object(**KEY)
     assert delivered_keys(hook) == ["k"]

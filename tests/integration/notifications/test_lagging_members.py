@@ -140,7 +140,7 @@ def add_member(s3, hook, settings, monkeypatch):
 
     def add():
         settings.RS3GW_CLUSTER_ENABLED = True
-        conf.forget()
+        conf.clear_cache()
         own, now = identity.load(), clock.utcnow()
         for name, actor in ((own.node_id, own.actor), ("node-2", OTHER_ACTOR)):
             Node.objects.create(
@@ -155,7 +155,7 @@ def add_member(s3, hook, settings, monkeypatch):
                 state_changed_at=now,
                 metadata={conf.LABEL_FEATURES: "notifications"},
             )
-        selectors.forget()
+        selectors.invalidate_cache()
 
     return add
 
@@ -192,7 +192,7 @@ def test_failed_member_delays_no_event(s3, hook, add_member):
     put(s3, "a")
     add_member()
     Node.objects.filter(node_id="node-2").update(liveness="failed")
-    selectors.forget()
+    selectors.invalidate_cache()
     with pytest.MonkeyPatch.context() as patch:
         peers_answer(patch, queue_sync.QUEUE.path, _refuse_connection)
         assert delivered_keys(hook) == ["a"]

@@ -26,7 +26,7 @@ def at(node, settings, monkeypatch):
     """Switch to a node: load its people, and apply the other nodes' writes."""
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SECRET = True, "s" * 32
     monkeypatch.setattr(cluster, "quorum_size", lambda: 3)
-    monkeypatch.setattr(cluster, "closed_because", str)
+    monkeypatch.setattr(cluster, "write_refusal_reason", str)
     kept, visited = {}, ["a"]
 
     def go(name, *, hears=True, order="pk"):

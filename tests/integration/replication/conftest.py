@@ -37,7 +37,7 @@ class Region:
             "state_changed_at": clock.utcnow(),
         }
         row = Node.objects.create(node_id=node_id, **{**values, **fields})
-        selectors.forget()
+        selectors.invalidate_cache()
         return row
 
     def say(self, node_id, frontiers=None, settled=None):

@@ -35,7 +35,7 @@ def run(method, body=b""):
 @pytest.fixture
 def bucket(db):
     clock_shards.init_clock()
-    stamp, _ = rows.take_stamp(0, clock.now_ms())
+    stamp, _ = rows.allocate_stamp(0, clock.now_ms())
     return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )

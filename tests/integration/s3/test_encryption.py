@@ -7,7 +7,7 @@ import os
 import pytest
 from botocore.exceptions import ClientError, IncompleteReadError, ResponseStreamingError
 
-from rs3gw.storage.core.encrypted_bodies import frame_span, sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size, frame_span
 from tests.integration.s3.signing import Signed, send
 
 LARGE = hashlib.shake_128(b"secret").digest(6 * 2**20)
@@ -279,7 +279,7 @@ def store_and_corrupt(node, s3, bucket, change, size=300_000):
     s3.put_object(Bucket=bucket, Key="k", Body=body, ServerSideEncryption="AES256")
     [path] = [p for p in (node.directory / "blobs").rglob("*") if p.is_file() and p not in before]
     stored = path.read_bytes()
-    assert len(stored) == sealed_size(len(body))
+    assert len(stored) == encrypted_size(len(body))
     path.write_bytes(change(stored))
     return body, s3.get_object
 

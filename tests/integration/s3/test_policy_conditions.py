@@ -30,14 +30,14 @@ def s3(db, monkeypatch):
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
-    cluster.forget()
+    cluster.invalidate_cache()
     forget()
     client = client_of_views()
     client.create_bucket(Bucket=BUCKET, ObjectLockEnabledForBucket=True)
     client.put_object(**OBJECT, Body=b"a")
     yield client
     forget()
-    cluster.forget()
+    cluster.invalidate_cache()
 
 
 def statement(effect, action, **condition):

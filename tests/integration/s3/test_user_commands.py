@@ -37,11 +37,11 @@ def quiet_node(db, monkeypatch):
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
-    cluster.forget()
+    cluster.invalidate_cache()
     forget()
     yield
     forget()
-    cluster.forget()
+    cluster.invalidate_cache()
 
 
 def run(command, **options):

@@ -32,11 +32,11 @@ def _node(db, monkeypatch):
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
-    cluster.forget()
+    cluster.invalidate_cache()
     forget()
     yield
     forget()
-    cluster.forget()
+    cluster.invalidate_cache()
 
 
 @pytest.fixture

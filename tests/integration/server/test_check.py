@@ -44,9 +44,9 @@ def region(db, settings):
             last_seen=now,
             state_changed_at=now,
         )
-    selectors.forget()
+    selectors.invalidate_cache()
     yield Node.objects.filter(node_id="node-2")
-    selectors.forget()
+    selectors.invalidate_cache()
 
 
 def test_check_without_upgrade_flag_runs_django_checks(capsys):
@@ -96,7 +96,7 @@ def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
     assert upgrade_check(capsys)[0] == 0
 
     region.update(liveness="failed")
-    selectors.forget()
+    selectors.invalidate_cache()
     status, checks = upgrade_check(capsys)
 
     assert status == 1
@@ -105,7 +105,7 @@ def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
 
 def test_upgrade_check_names_node_with_incompatible_release(region, capsys):
     region.update(metadata={"rs3gw.protocol": "7-9"}, version="7.0.0")
-    selectors.forget()
+    selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)
 
@@ -115,7 +115,7 @@ def test_upgrade_check_names_node_with_incompatible_release(region, capsys):
 
 def test_upgrade_check_warns_when_membership_is_stale(region, capsys):
     region.update(last_seen=clock.utcnow() - timedelta(hours=1))
-    selectors.forget()
+    selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)
 

@@ -65,7 +65,7 @@ def test_key_deleted_in_region_is_not_recreated(seeds):
 @pytest.mark.parametrize(("address", "makes"), [("b:9001", True), ("e:9001", False)])
 def test_only_first_of_founding_nodes_creates_the_key(seeds, settings, address, makes):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = address
-    conf.forget()
+    conf.clear_cache()
     seeds["c:9001"] = []
     made = first_start.prepare()
 
@@ -75,14 +75,14 @@ def test_only_first_of_founding_nodes_creates_the_key(seeds, settings, address, 
 
 def test_standalone_node_creates_its_key(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
-    conf.forget()
+    conf.clear_cache()
 
     assert first_start.prepare().access_key
 
 
 def test_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
-    conf.forget()
+    conf.clear_cache()
     now = clock.utcnow()
     Node.objects.create(node_id="other", address="c:9001", last_seen=now, state_changed_at=now)
     made = first_start.prepare()

@@ -36,7 +36,7 @@ def test_web_process_is_live_but_not_ready_while_joining(monkeypatch, settings):
             answer = requests.get(url + path, timeout=5)
             answers[path] = (answer.status_code, answer.text)
 
-    monkeypatch.setattr(token_join, "enter", enter)
+    monkeypatch.setattr(token_join, "join_with_token", enter)
     with pytest.raises(Replaced) as caught:
         token_startup.join(None, said.append)
 
@@ -50,7 +50,7 @@ def test_node_with_refused_join_does_not_start(monkeypatch):
     def enter(*_, **__):
         raise TokenRefused("The token expired.")
 
-    monkeypatch.setattr(token_join, "enter", enter)
+    monkeypatch.setattr(token_join, "join_with_token", enter)
     with pytest.raises(TokenRefused):
         token_startup.join(None, print)
 

@@ -20,7 +20,7 @@ def store(db):
 
 @pytest.fixture
 def bucket(store):
-    stamp, _ = rows.take_stamp(0, clock.now_ms())
+    stamp, _ = rows.allocate_stamp(0, clock.now_ms())
     return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )
@@ -39,7 +39,7 @@ def put(bucket):
         )
 
         def change():
-            stamp, _ = rows.take_stamp(clock_shards.shard_of(into.name, key), clock.now_ms())
+            stamp, _ = rows.allocate_stamp(clock_shards.shard_of(into.name, key), clock.now_ms())
             return versions.write_entry(entry, stamp=stamp, inline=body.inline)
 
         return commit.run(change)

@@ -116,7 +116,7 @@ def test_size_limit_excludes_encryption_overhead(settings):
     assert body.plain_sha256_hex == LARGE_SHA256
     assert body.md5_hex == hashlib.md5(LARGE).hexdigest()
     assert body.sha256_hex == hashlib.sha256(stored).hexdigest()
-    assert len(stored) == encrypted_bodies.sealed_size(len(LARGE))
+    assert len(stored) == encrypted_bodies.encrypted_size(len(LARGE))
     body.discard()
 
 
@@ -130,7 +130,7 @@ def test_body_one_byte_over_limit_is_refused(settings, key):
 
 def test_size_limit_for_peer_bodies_allows_encryption_overhead(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE)
-    stored = b"".join(encrypted_bodies.seal(chunks(LARGE), KEY, b"saltsalt"))
+    stored = b"".join(encrypted_bodies.encrypt_stream(chunks(LARGE), KEY, b"saltsalt"))
     body = blobs.stage_stored(chunks(stored))
     assert body.sha256_hex == hashlib.sha256(stored).hexdigest()
     assert body.size_bytes == len(stored)

@@ -22,7 +22,7 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
     with connection.execute_wrapper(record):
         assert unused_bodies.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not moved_bodies.is_needed_on_disk(sha256)
-        assert scrub.named_size(sha256) is None
+        assert scrub.indexed_size(sha256) is None
         assert body_health.shard_loads() == {}
 
     lookups = [

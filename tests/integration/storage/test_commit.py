@@ -38,7 +38,7 @@ def test_concurrent_changes_get_gapless_sequence_numbers():
 
     def work(_):
         for _ in range(20):
-            taken.append(commit.run(lambda: rows.take_stamp(0, clock.now_ms()))[0])
+            taken.append(commit.run(lambda: rows.allocate_stamp(0, clock.now_ms()))[0])
 
     in_threads(8, work)
     assert sorted(stamp.seq for stamp in taken) == list(range(1, 161))
@@ -52,7 +52,7 @@ def test_failing_change_does_not_roll_back_rest_of_batch():
 
     def work(number):
         def change():
-            stamp, _ = rows.take_stamp(0, clock.now_ms())
+            stamp, _ = rows.allocate_stamp(0, clock.now_ms())
             if number % 2:
                 raise ValueError("refused")
             return stamp.seq
@@ -74,7 +74,7 @@ def test_failed_commit_is_not_retried():
     runs = []
 
     def change():
-        runs.append(rows.take_stamp(0, clock.now_ms()))
+        runs.append(rows.allocate_stamp(0, clock.now_ms()))
         # That there is no such version is found out by the commit.
         database.execute(
             "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, '')", (9,)
@@ -94,15 +94,15 @@ def test_request_id_propagates_to_commit_thread():
 
 def test_clock_never_runs_backwards():
     clock_shards.init_clock()
-    first, _ = commit.run(lambda: rows.take_stamp(0, 2_000_000_000_000))
-    second, _ = commit.run(lambda: rows.take_stamp(0, 1_000_000_000_000))
+    first, _ = commit.run(lambda: rows.allocate_stamp(0, 2_000_000_000_000))
+    second, _ = commit.run(lambda: rows.allocate_stamp(0, 1_000_000_000_000))
     assert second.hlc == first.hlc + 1
 
 
 def test_remote_timestamp_advances_clock():
     clock_shards.init_clock()
     commit.run(lambda: rows.observe_clock(0, 2_000_000_000_000 << 16))
-    stamp, _ = commit.run(lambda: rows.take_stamp(0, 1_000_000_000_000))
+    stamp, _ = commit.run(lambda: rows.allocate_stamp(0, 1_000_000_000_000))
     assert stamp.hlc > 2_000_000_000_000 << 16
 
 
@@ -114,6 +114,6 @@ def test_commit_callback_runs_after_change_is_visible():
         in_threads(1, lambda _: seen.append(ClockShard.objects.get(shard=0).seq))
         announced.set()
 
-    commit.run(lambda: rows.take_stamp(0, clock.now_ms()), then=announce)
+    commit.run(lambda: rows.allocate_stamp(0, clock.now_ms()), then=announce)
     assert announced.wait(60)
     assert seen == [1]

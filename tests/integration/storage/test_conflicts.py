@@ -23,8 +23,8 @@ from rs3gw.storage import (
 )
 from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import make_strategy
-from rs3gw.storage.core.objects import Entry, ObjectHeaders, Settlement
-from rs3gw.storage.core.siblings import Stamp, in_conflict, join, key_context
+from rs3gw.storage.core.objects import Entry, ObjectHeaders, ResolvedConflict
+from rs3gw.storage.core.siblings import Stamp, conflicting_values, join, key_context
 from rs3gw.storage.models import (
     Bucket,
     ConflictCount,
@@ -47,7 +47,7 @@ def entry_of(bucket, actor, seq, ms, *, follows=(), **values):
     state = ()
     for earlier in sorted(follows, key=lambda e: e.hlc):
         state = join(state, versions.sibling_of(earlier)).siblings
-    writes = tuple(s.stamp for s in in_conflict(state))
+    writes = tuple(s.stamp for s in conflicting_values(state))
     values = {"size_bytes": ms, "sha256": f"{actor:032x}{seq:032x}", "etag": "e", **values}
     return Entry(
         bucket_id=bucket.pk,
@@ -56,7 +56,7 @@ def entry_of(bucket, actor, seq, ms, *, follows=(), **values):
         seq=seq,
         hlc=hlc.pack(BASE_MS + ms),
         context=key_context(state),
-        settles=Settlement(writes=writes) if writes else None,
+        settles=ResolvedConflict(writes=writes) if writes else None,
         last_modified=clock.from_ms(BASE_MS + ms),
         **values,
     )
@@ -205,7 +205,7 @@ def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, set
     kept = {value.actor: conflicts.read_entry(value) for value in record.values.all()}
     assert (kept[mine.actor].sha256, kept[mine.actor].etag) == (mine.sha256, mine.etag)
     settings.RS3GW_CONFLICT_RETENTION_SECONDS = 0
-    assert commit.run(conflicts.expire) == 1
+    assert commit.run(conflicts.delete_expired) == 1
     assert not KeptBody.objects.exists()
     assert not unused_bodies.is_referenced(mine.sha256)
 
@@ -273,14 +273,16 @@ def endless(found):
 
 def test_custom_resolver_selects_winner(bucket, settings):
     settings.RS3GW_CONFLICT_RESOLVERS = [f"{__name__}.cheapest", f"{__name__}.endless"]
-    strategy = conflict_strategies.checked(make_strategy("custom", f"{__name__}.cheapest"))
+    strategy = conflict_strategies.validate_strategy(
+        make_strategy("custom", f"{__name__}.cheapest")
+    )
     assert strategy.version == "1"
     Bucket.objects.update(resolution=strategy.to_text())
     cheap = ObjectHeaders(metadata={"price": "1"})
     merge_entries(entry_of(bucket, 1, 1, 1, headers=cheap), entry_of(bucket, 2, 1, 2))
     assert selectors.find_entry(bucket, "k").actor == 1
     with pytest.raises(conflict_strategies.UnknownResolver, match="more than 50000 steps"):
-        conflict_strategies.checked(make_strategy("custom", f"{__name__}.endless"))
+        conflict_strategies.validate_strategy(make_strategy("custom", f"{__name__}.endless"))
 
 
 def test_entry_round_trips_through_json(bucket):

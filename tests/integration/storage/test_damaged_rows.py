@@ -23,8 +23,8 @@ from rs3gw.storage import (
     versions,
 )
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
-from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo, Settlement
-from rs3gw.storage.core.row_sums import dump, of_row
+from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo, ResolvedConflict
+from rs3gw.storage.core.row_sums import dump, row_checksums
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import InlineBody, ObjectVersion
@@ -67,7 +67,7 @@ def write(bucket, key, headers=HEADERS, **fields):
     )
 
     def change():
-        stamp, _ = rows.take_stamp(0, 1)
+        stamp, _ = rows.allocate_stamp(0, 1)
         return versions.write_entry(found, stamp=stamp, inline=b"text")
 
     return commit.run(change)
@@ -79,7 +79,7 @@ def readers(bucket, key):
     return {
         "get": lambda: selectors.find_version(bucket, key),
         "get version": lambda: selectors.find_version(bucket, key, "null"),
-        "list": lambda: listing.list_lines(**where).entries,
+        "list": lambda: listing.list_key_rows(**where).entries,
         "list keys": lambda: listing.list_keys(**where).entries,
         "list versions": lambda: listing.list_versions(bucket=bucket).entries,
     }
@@ -102,7 +102,7 @@ def test_corrupt_column_is_never_returned(bucket, entry, column):
                 # A listing does not show what it does not tell of.
                 assert not found or (name == "list" and found == sound["list"])
     assert refused >= 3
-    assert damaged_rows.take_noted() == {entry.row_id}
+    assert damaged_rows.pop_reported() == {entry.row_id}
 
 
 @pytest.mark.parametrize("column", ["version_id", "actor", "seq", "hlc", "context", "state"])
@@ -162,13 +162,13 @@ def test_rows_without_checksums_are_served_and_backfilled(bucket, entry):
     assert row_checks.check_next_rows(0) == (entry.row_id, [])
     assert row_checks.check_next_rows(entry.row_id) == (0, [])
     (row,) = rows.read_rows([entry.row_id])
-    assert of_row(row) == row[24:]
+    assert row_checksums(row) == row[24:]
     corrupt_column("etag", entry.row_id)
     assert row_checks.check_next_rows(0) == (entry.row_id, [entry.row_id])
 
 
 def test_checksum_backfill_waits_while_older_release_may_run(bucket, monkeypatch):
-    monkeypatch.setattr(damaged_rows, "sums_begin_at", lambda: clock.now() + 5)
+    monkeypatch.setattr(damaged_rows, "checksums_start_time", lambda: clock.now() + 5)
     entry = write(bucket, "k")
     row_checks.check_next_rows(0)
     assert ObjectVersion.objects.get().entry_sum is None
@@ -224,7 +224,7 @@ def test_row_checksums_survive_database_round_trip(
         checksums=checksums,
         parts=(part,),
         last_modified=timezone.now(),
-        settles=Settlement(writes=(Stamp(1, 2, 3),), by=content_type),
+        settles=ResolvedConflict(writes=(Stamp(1, 2, 3),), by=content_type),
     )
     row_id = rows.insert_entry(written, is_latest=True)
     (row,) = rows.read_rows([row_id])
@@ -234,4 +234,4 @@ def test_row_checksums_survive_database_round_trip(
     assert read.context == written.context and dump(dict(read.headers.acl)) == dump(acl)
     if not acl:
         # What no client can send may need a second look.
-        assert of_row(row) == row[24:]
+        assert row_checksums(row) == row[24:]

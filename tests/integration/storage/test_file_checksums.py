@@ -75,8 +75,8 @@ def test_corruption_is_detected_without_xattr_support(path, monkeypatch):
     os.removexattr(path, file_sums.ATTRIBUTE)
     monkeypatch.setattr(file_sums, "ATTRIBUTE", "nowhere.sums")
     hashed = []
-    summing = file_sums.Summing
-    monkeypatch.setattr(file_sums, "Summing", lambda: hashed.append(1) or summing())
+    summing = file_sums.BlockHasher
+    monkeypatch.setattr(file_sums, "BlockHasher", lambda: hashed.append(1) or summing())
     assert (read(), read(1, 5), read(7 * 2**20, 5)) == (DATA, DATA[1:6], DATA[7 * 2**20 :][:5])
     assert hashed == [1]
     flip(path, 0)

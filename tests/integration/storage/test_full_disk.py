@@ -24,15 +24,15 @@ def test_unreferenced_body_is_collected_early_only_on_full_disk(
     disk = SimpleNamespace(free=free_bytes, total=2**40)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
     for _ in range(2):
-        unused_bodies.make_room(now=clock.now() + age_seconds)
+        unused_bodies.collect_if_disk_full(now=clock.now() + age_seconds)
     assert blobs.has_file(body.sha256_hex) == stays
 
 
 @pytest.mark.parametrize("size_bytes", [1, 100_000])
 def test_uploads_leave_disk_reserve_for_deletes(db, monkeypatch, request, size_bytes):
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=2**20, total=2**40))
-    disk_reserve.has_room_in_database.cache_clear()
-    request.addfinalizer(disk_reserve.has_room_in_database.cache_clear)
+    disk_reserve.has_database_space.cache_clear()
+    request.addfinalizer(disk_reserve.has_database_space.cache_clear)
     # PostgreSQL keeps small objects on a disk of its own.
     is_elsewhere = size_bytes == 1 and connection.vendor != "sqlite"
     with nullcontext() if is_elsewhere else pytest.raises(StorageFull, match="within 3 minutes"):

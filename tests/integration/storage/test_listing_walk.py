@@ -60,9 +60,9 @@ def test_list_lines_matches_list_keys(full, delimiter, max_keys):
         "start_after": "a",
         "max_keys": max_keys,
     }
-    told, known = listing.list_lines(**where), listing.list_keys(**where)
+    told, known = listing.list_key_rows(**where), listing.list_keys(**where)
     lines = [line._replace(listed_sum=None) for line in told.entries]
-    assert lines == [listing.Listed.of(entry) for entry in known.entries]
+    assert lines == [listing.ListingRow.of(entry) for entry in known.entries]
     told.entries = known.entries
     assert told == known
 

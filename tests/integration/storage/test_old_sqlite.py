@@ -26,6 +26,6 @@ def test_objects_are_written_and_replaced_without_returning_clause(without_retur
 
 
 def test_sequence_numbers_are_assigned_without_returning_clause(without_returning):
-    assert rows.take_position(0) + 1 == rows.take_position(0)
+    assert rows.allocate_position(0) + 1 == rows.allocate_position(0)
     items = [queue.append("hook", "stream", 7, "rule", "{}") for _ in range(2)]
     assert [(item.number, item.hlc) for item in items] == [(1, 7), (2, 8)]

@@ -21,7 +21,7 @@ def interrupted_stream(chunk):
 @pytest.fixture
 def half():
     with pytest.raises(ConnectionResetError):
-        blobs.receive_rest(SHA256, 0, interrupted_stream(BODY[:HALF]))
+        blobs.resume_receive(SHA256, 0, interrupted_stream(BODY[:HALF]))
 
 
 @pytest.mark.usefixtures("db", "half")
@@ -29,7 +29,7 @@ def test_interrupted_transfer_is_kept_and_resumed():
     assert blobs.received_bytes(SHA256) == HALF
     assert not blobs.has_file(SHA256)
 
-    assert blobs.receive_rest(SHA256, HALF, [BODY[HALF:]]) == len(BODY)
+    assert blobs.resume_receive(SHA256, HALF, [BODY[HALF:]]) == len(BODY)
 
     assert blobs.file_path(SHA256).read_bytes() == BODY
     assert blobs.received_bytes(SHA256) == 0
@@ -40,7 +40,7 @@ def test_resumed_body_has_same_block_checksums_as_uploaded_body():
     """Without them, its first read would hash the whole file."""
     uploaded = blobs.stage([BODY])
 
-    blobs.receive_rest(SHA256, HALF, [BODY[HALF:]])
+    blobs.resume_receive(SHA256, HALF, [BODY[HALF:]])
 
     received = os.getxattr(blobs.file_path(SHA256), file_sums.ATTRIBUTE)
     assert received == os.getxattr(uploaded.temporary, file_sums.ATTRIBUTE)
@@ -48,13 +48,13 @@ def test_resumed_body_has_same_block_checksums_as_uploaded_body():
 
 @pytest.mark.usefixtures("db", "half")
 def test_transfer_can_resume_from_earlier_offset():
-    assert blobs.receive_rest(SHA256, 10, [BODY[10:]]) == len(BODY)
+    assert blobs.resume_receive(SHA256, 10, [BODY[10:]]) == len(BODY)
 
 
 @pytest.mark.usefixtures("db", "half")
 def test_body_with_wrong_hash_is_discarded():
     with pytest.raises(BodyMismatch):
-        blobs.receive_rest(SHA256, HALF, [b"something else"])
+        blobs.resume_receive(SHA256, HALF, [b"something else"])
     assert blobs.received_bytes(SHA256) == 0
     assert not blobs.has_file(SHA256)
 
@@ -62,7 +62,7 @@ def test_body_with_wrong_hash_is_discarded():
 @pytest.mark.usefixtures("db", "half")
 def test_resume_offset_beyond_received_bytes_is_refused():
     with pytest.raises(BodyMismatch, match=f"Only {HALF} bytes"):
-        blobs.receive_rest(SHA256, HALF + 1, [BODY[HALF + 1 :]])
+        blobs.resume_receive(SHA256, HALF + 1, [BODY[HALF + 1 :]])
     assert blobs.received_bytes(SHA256) == HALF
 
 
@@ -71,10 +71,10 @@ def test_concurrent_transfer_of_same_body_is_refused():
     def chunks():
         yield BODY[:HALF]
         with pytest.raises(BodyBusy):
-            blobs.receive_rest(SHA256, 0, [BODY])
+            blobs.resume_receive(SHA256, 0, [BODY])
         yield BODY[HALF:]
 
-    assert blobs.receive_rest(SHA256, 0, chunks()) == len(BODY)
+    assert blobs.resume_receive(SHA256, 0, chunks()) == len(BODY)
     assert blobs.file_path(SHA256).read_bytes() == BODY
 
 
@@ -90,9 +90,9 @@ def test_abandoned_partial_body_is_collected():
 
 @pytest.mark.usefixtures("db")
 def test_renewed_body_is_not_collected():
-    blobs.receive_rest(SHA256, 0, [BODY])
+    blobs.resume_receive(SHA256, 0, [BODY])
     os.utime(blobs.file_path(SHA256), (0, 0))
-    blobs.renew(SHA256)
+    blobs.reset_age(SHA256)
     now = blobs.file_path(SHA256).stat().st_mtime
     unused_bodies.collect(now=now + 10, grace_seconds=50)
     assert blobs.file_path(SHA256).exists()

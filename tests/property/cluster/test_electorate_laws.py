@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from cluster.core.electorate import (
     Electorate,
-    is_settled,
+    is_change_acknowledged,
     joining_from_header,
     sets_from_header,
 )
@@ -28,7 +28,7 @@ def test_quorums_overlap_across_membership_change(before, after, one, two, three
 @given(NODES, NODES, NODES, NODES)
 def test_change_commits_only_when_every_old_majority_knows_it(before, after, knowing, acks):
     joint = Electorate(after, before)
-    if is_settled(joint, knowing) and Electorate(before).is_reached(acks):
+    if is_change_acknowledged(joint, knowing) and Electorate(before).is_reached(acks):
         assert knowing & acks
 
 

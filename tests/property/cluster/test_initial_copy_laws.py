@@ -5,7 +5,7 @@ from itertools import combinations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.core.copy_sources import Awaited, awaited, awaited_from_label
+from cluster.core.copy_sources import PendingSources, pending_sources, pending_sources_from_label
 from cluster.core.electorate import majority
 
 NAMES = "abcdefg"
@@ -16,38 +16,38 @@ NAMES = "abcdefg"
 def test_copy_sources_cover_every_confirmed_write(size, data):
     members = frozenset(NAMES[:size])
     copied = data.draw(st.frozensets(st.sampled_from(sorted(members - {"a"}))))
-    missing = awaited("a", [members], copied)
+    missing = pending_sources("a", [members], copied)
     writes = [frozenset(found) for found in combinations(members, majority(size))]
     is_safe = all((write - {"a"}) & copied for write in writes)
     assert (missing is None) == is_safe
     if missing is not None:
-        assert awaited("a", [members], copied.union(missing.nodes[: missing.count])) is None
+        assert pending_sources("a", [members], copied.union(missing.nodes[: missing.count])) is None
 
 
 def test_initial_copy_in_three_member_cluster_needs_two_sources():
     three = frozenset("abc")
-    assert awaited("a", [three], {"b"}) == Awaited(1, ("c",))
-    assert awaited("d", [three], {"b"}) == Awaited(1, ("a", "c"))
-    assert awaited("d", [three], {"b", "c"}) is None
+    assert pending_sources("a", [three], {"b"}) == PendingSources(1, ("c",))
+    assert pending_sources("d", [three], {"b"}) == PendingSources(1, ("a", "c"))
+    assert pending_sources("d", [three], {"b", "c"}) is None
 
 
 def test_membership_change_needs_sources_from_old_and_new_sets():
     before, after = frozenset("abcde"), frozenset("abc")
-    assert awaited("a", [after, before], {"b", "c"}) == Awaited(1, ("d", "e"))
-    assert awaited("a", [after, before], {"b", "c", "d"}) is None
+    assert pending_sources("a", [after, before], {"b", "c"}) == PendingSources(1, ("d", "e"))
+    assert pending_sources("a", [after, before], {"b", "c", "d"}) is None
 
 
 def test_single_node_awaits_no_sources():
-    assert awaited("a", [frozenset("a")], ()) is None
-    assert awaited("a", [], ()) is None
+    assert pending_sources("a", [frozenset("a")], ()) is None
+    assert pending_sources("a", [], ()) is None
 
 
 @given(st.integers(1, 9), st.lists(st.sampled_from(NAMES), min_size=1, unique=True))
 def test_awaited_nodes_round_trip_through_label(count, nodes):
-    waits = Awaited(count, tuple(nodes))
-    assert awaited_from_label(waits.to_label()) == waits
+    waits = PendingSources(count, tuple(nodes))
+    assert pending_sources_from_label(waits.to_label()) == waits
 
 
 def test_malformed_awaited_label_parses_as_none():
     for text in ("", "1:", "x:a", ":a", "a,b"):
-        assert awaited_from_label(text) is None
+        assert pending_sources_from_label(text) is None

@@ -5,7 +5,7 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.core.gossip import answer, closing, opening
+from cluster.core.gossip import build_follow_up, build_reply, build_request
 from cluster.core.membership import (
     Membership,
     Status,
@@ -85,9 +85,9 @@ def test_refutation_beats_the_rumour(own, rumour):
 
 @given(tables, tables)
 def test_one_gossip_exchange_makes_digests_equal(ours, theirs):
-    reply = answer("b", theirs, opening("a", ours, {}))
+    reply = build_reply("b", theirs, build_request("a", ours, {}))
     ours = ours.merge(Membership(reply.records))
-    push = closing("a", ours, reply)
+    push = build_follow_up("a", ours, reply)
     if push is not None:
         theirs = theirs.merge(Membership(push.records))
 

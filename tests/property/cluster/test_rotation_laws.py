@@ -5,7 +5,14 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.core.signing_secrets import GRACE_MS, ClusterSecret, Use, settled, signing, use_of
+from cluster.core.signing_secrets import (
+    GRACE_MS,
+    ClusterSecret,
+    SecretUsage,
+    advance_rotation,
+    secret_usage,
+    signing_secret,
+)
 
 OLD = ClusterSecret(name="old", sealed="x", signs_from_ms=1)
 NEW = ClusterSecret(name="new", sealed="x", made_at_ms=5)
@@ -29,19 +36,19 @@ class Member:
             if each.name not in names
         ]
         self.secrets = (*self.secrets, *fresh)
-        self.told[other.name] = use_of(other.secrets)
+        self.told[other.name] = secret_usage(other.secrets)
 
     def turn(self, others, now_ms):
         """Take the next step."""
-        told = [self.told.get(name, Use()) for name in others if name != self.name]
-        self.secrets = settled(self.secrets, told, now_ms)
+        told = [self.told.get(name, SecretUsage()) for name in others if name != self.name]
+        self.secrets = advance_rotation(self.secrets, told, now_ms)
 
 
 def assert_mutual_acceptance(members, now_ms):
     for sender in members:
         for receiver in members:
             accepted = {each.name for each in receiver.secrets if each.is_accepted(now_ms)}
-            assert signing(sender.secrets).name in accepted
+            assert signing_secret(sender.secrets).name in accepted
 
 
 # Kills: signing when one hears of the secret, ending the old one when one signs with the new.
@@ -66,16 +73,18 @@ def test_members_accept_each_others_signatures_throughout_rotation(talks):
             member.turn(members, now_ms)
             assert_mutual_acceptance(members.values(), now_ms)
     for member in members.values():
-        assert signing(member.secrets).name == "new"
+        assert signing_secret(member.secrets).name == "new"
         assert [s.name for s in member.secrets if s.is_accepted(now_ms + GRACE_MS)] == ["new"]
 
 
 def test_member_without_secret_label_blocks_rotation():
     known = (OLD, NEW)
-    assert settled(known, [Use("new", "old"), Use()], 10) == known
-    assert signing(settled(known, [Use("new", "old")], 10)) == replace(NEW, signs_from_ms=10)
+    assert advance_rotation(known, [SecretUsage("new", "old"), SecretUsage()], 10) == known
+    assert signing_secret(advance_rotation(known, [SecretUsage("new", "old")], 10)) == replace(
+        NEW, signs_from_ms=10
+    )
 
 
 def test_malformed_secret_label_parses_as_empty():
-    assert Use.from_label(Use("b", "a").to_label()) == Use("b", "a")
-    assert Use.from_label("b") == Use.from_label("") == Use()
+    assert SecretUsage.from_label(SecretUsage("b", "a").to_label()) == SecretUsage("b", "a")
+    assert SecretUsage.from_label("b") == SecretUsage.from_label("") == SecretUsage()

@@ -35,7 +35,7 @@ def _one_thread(monkeypatch):
     """Let everything happen in the thread of the test, without waiting."""
     monkeypatch.setattr(ThreadPoolExecutor, "submit", run_at_once)
     monkeypatch.setattr(commit, "run", _commit_at_once)
-    monkeypatch.setattr(commit, "run_soon", _commit_at_once)
+    monkeypatch.setattr(commit, "run_in_background", _commit_at_once)
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
     monkeypatch.setattr(compare_and_copy, "RECHECK_DELAY_SECONDS", 0)

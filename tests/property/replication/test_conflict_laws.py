@@ -11,7 +11,7 @@ import pytest
 from hypothesis import find, given, settings
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.conflict_preferences import BadRule, Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import BadRule, Candidate, parse_rule, preferred_index
 from rs3gw.storage.core.conflict_winner import (
     BadStrategy,
     ConflictResolution,
@@ -22,8 +22,8 @@ from rs3gw.storage.core.conflict_winner import (
     merge_labels,
     parse_strategy,
 )
-from rs3gw.storage.core.resolver_check import problem_of
-from rs3gw.storage.core.siblings import Sibling, Stamp, in_conflict, join, key_context
+from rs3gw.storage.core.resolver_check import find_resolver_defect
+from rs3gw.storage.core.siblings import Sibling, Stamp, conflicting_values, join, key_context
 
 RULES = ["newest", "oldest", "largest; oldest", "smallest", "region b, a", "type image/*, text/a"]
 RULES += ["greatest metadata version", "least metadata version; region c"]
@@ -187,7 +187,7 @@ def test_convergence_check_catches_resolver_that_prefers_local_node():
 @given(histories())
 def test_conflict_needs_two_siblings_including_a_live_one(writes):
     state = joined_siblings(writes, random.Random(0))
-    found = in_conflict(state)
+    found = conflicting_values(state)
     if len(state) > 1 and not all(s.is_tombstone for s in state):
         assert {s.stamp for s in found} == {w.stamp for w in unseen(writes)}
     else:
@@ -198,8 +198,8 @@ def test_purged_version_is_in_conflict_with_nothing():
     put = Sibling(Stamp(1, 1, 1), key_context(()), version_id="v1")
     purge = Sibling(Stamp(2, 1, 2), key_context(()), is_tombstone=True, version_id="v0")
     marker = Sibling(Stamp(2, 2, 3), key_context(()), version_id="v2", is_marker=True)
-    assert in_conflict([put, purge]) == ()
-    assert in_conflict([put, purge, marker]) == (put, marker)
+    assert conflicting_values([put, purge]) == ()
+    assert conflicting_values([put, purge, marker]) == (put, marker)
 
 
 def stateful(found, calls=[]):  # noqa: B006
@@ -220,12 +220,12 @@ REFUSED = {
 
 @pytest.mark.parametrize("reason", REFUSED)
 def test_invalid_resolver_function_is_rejected(reason):
-    assert reason in problem_of(REFUSED[reason], random.Random(0))
+    assert reason in find_resolver_defect(REFUSED[reason], random.Random(0))
 
 
 def test_valid_resolver_function_is_accepted():
-    assert problem_of(most_tags, random.Random(0)) == ""
-    assert problem_of(lambda found: None, random.Random(0)) == ""
+    assert find_resolver_defect(most_tags, random.Random(0)) == ""
+    assert find_resolver_defect(lambda found: None, random.Random(0)) == ""
 
 
 @settings(max_examples=150)
@@ -237,7 +237,7 @@ def test_any_text_parses_as_resolver_rule_or_is_rejected(text):
     except BadRule:
         return
     values = [Candidate(order=(1, 1, 1)), Candidate(order=(2, 1, 1), is_delete=True)]
-    assert choose(ranks, values) == 0
+    assert preferred_index(ranks, values) == 0
 
 
 def test_numeric_metadata_is_compared_numerically():
@@ -246,9 +246,9 @@ def test_numeric_metadata_is_compared_numerically():
         Candidate(order=(n, 1, 1), metadata={} if text is None else {"v": text})
         for n, text in enumerate(texts)
     ]
-    assert choose(parse_rule("greatest metadata v"), found) == 4
-    assert choose(parse_rule("least metadata v"), found) == 3
-    assert choose(parse_rule("least metadata v"), found[:3]) == 1
+    assert preferred_index(parse_rule("greatest metadata v"), found) == 4
+    assert preferred_index(parse_rule("least metadata v"), found) == 3
+    assert preferred_index(parse_rule("least metadata v"), found[:3]) == 1
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from replication.regions.conflicts.core import (
     parent_prefixes,
     rule_that_picks,
 )
-from rs3gw.storage.core.conflict_preferences import Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import Candidate, parse_rule, preferred_index
 
 texts = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12)
 
@@ -73,4 +73,4 @@ def test_rule_derived_from_a_choice_reproduces_it(values, data):
     chosen = data.draw(st.integers(0, len(values) - 1))
     rule = rule_that_picks(chosen, values)
     if rule:
-        assert choose(parse_rule(rule), values) == chosen
+        assert preferred_index(parse_rule(rule), values) == chosen

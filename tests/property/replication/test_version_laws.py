@@ -9,7 +9,7 @@ from rs3gw.storage.core.attribute_merging import (
     RETENTION,
     TAGGING,
     Attribute,
-    applied,
+    apply_attributes,
     retention_value,
     supersedes,
 )
@@ -65,7 +65,7 @@ def merge_attributes(attributes):
         current = known.get(attribute.name)
         if current is None or supersedes(attribute, current):
             known[attribute.name] = attribute
-    return applied(ObjectHeaders(), known.values())
+    return apply_attributes(ObjectHeaders(), known.values())
 
 
 RETENTIONS = st.builds(

@@ -18,7 +18,9 @@ def plain_of(size_bytes):
 
 def stored_of(size_bytes):
     plain = plain_of(size_bytes)[:size_bytes]
-    return plain, b"".join(encrypted_bodies.seal([plain[:10], b"", plain[10:]], KEY, SALT))
+    return plain, b"".join(
+        encrypted_bodies.encrypt_stream([plain[:10], b"", plain[10:]], KEY, SALT)
+    )
 
 
 def decrypt_range(stored, start, length, size_bytes, key=KEY):
@@ -27,7 +29,7 @@ def decrypt_range(stored, start, length, size_bytes, key=KEY):
     pieces = stored[span.offset : span.offset + span.length]
     chunks = [pieces[i : i + 50_000] for i in range(0, len(pieces), 50_000)]
     return b"".join(
-        encrypted_bodies.open_range(
+        encrypted_bodies.decrypt_range(
             chunks, key, salt, start=start, length=length, size_bytes=size_bytes
         )
     )
@@ -36,7 +38,7 @@ def decrypt_range(stored, start, length, size_bytes, key=KEY):
 @settings(deadline=None)
 @given(SIZES)
 def test_sealed_size_predicts_stored_size(size_bytes):
-    assert len(stored_of(size_bytes)[1]) == encrypted_bodies.sealed_size(size_bytes)
+    assert len(stored_of(size_bytes)[1]) == encrypted_bodies.encrypted_size(size_bytes)
 
 
 @settings(deadline=None)
@@ -55,7 +57,7 @@ def test_flipped_bit_is_detected(size_bytes, data):
     place = data.draw(st.integers(0, len(stored) - 1))
     broken = bytearray(stored)
     broken[place] ^= 1 << data.draw(st.integers(0, 7))
-    with pytest.raises(encrypted_bodies.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.DecryptionFailed):
         decrypt_range(bytes(broken), 0, size_bytes, size_bytes)
 
 
@@ -72,7 +74,7 @@ def test_reordered_missing_or_extra_frames_are_detected(what):
         "longer": (stored + rest, size_bytes + len(rest), KEY),
         "another key": (stored, size_bytes, OTHER),
     }[what]
-    with pytest.raises(encrypted_bodies.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.DecryptionFailed):
         decrypt_range(changed, 0, claimed, claimed, key)
 
 
@@ -85,7 +87,7 @@ def test_truncated_body_is_detected(size_bytes, data):
     span = encrypted_bodies.frame_span(start, length, size_bytes)
     edges = range(span.offset, span.offset + span.length, STORED)
     places = st.sampled_from(edges) | st.integers(span.offset, span.offset + span.length - 1)
-    with pytest.raises(encrypted_bodies.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.DecryptionFailed):
         decrypt_range(stored[: data.draw(places)], start, length, size_bytes)
 
 
@@ -97,7 +99,7 @@ def test_at_most_two_frames_are_buffered():
             pulled.append(FRAME)
             yield bytes(FRAME)
 
-    stored = encrypted_bodies.seal(endless(), KEY, SALT)
+    stored = encrypted_bodies.encrypt_stream(endless(), KEY, SALT)
     assert len(next(stored)) == encrypted_bodies.HEAD_BYTES
     for count in range(1, 20):
         assert len(next(stored)) == STORED
@@ -110,7 +112,7 @@ def test_at_most_two_frames_are_buffered():
             yield frame
 
     size_bytes = 1000 * FRAME
-    opening = encrypted_bodies.open_frames(
+    opening = encrypted_bodies.decrypt_frames(
         frames(), KEY, SALT, first_frame=19, size_bytes=size_bytes
     )
     for count in range(1, 20):

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from cluster.core.gossip import answer, choose_peers, closing, opening
+from cluster.core.gossip import build_follow_up, build_reply, build_request, choose_peers
 from cluster.core.membership import Membership
 from tests.unit.cluster.nodes import address_of, info, record
 
@@ -41,11 +41,11 @@ class World:
         if frozenset((caller, callee)) in self.cut or self.is_lost():
             return
         ours, theirs = self.tables[caller], self.tables[callee]
-        reply = answer(callee, theirs, opening(caller, ours, {}))
+        reply = build_reply(callee, theirs, build_request(caller, ours, {}))
         if self.is_lost():
             return
         self.tables[caller] = ours = ours.merge(Membership(reply.records))
-        push = closing(caller, ours, reply)
+        push = build_follow_up(caller, ours, reply)
         if push is not None and not self.is_lost():
             self.tables[callee] = theirs.merge(Membership(push.records))
 

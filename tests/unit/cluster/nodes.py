@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from cluster.core.membership import Facts, MemberRecord, Status
-from cluster.core.node import Lifecycle, Liveness, NodeInfo, project
+from cluster.core.membership import MemberRecord, NodeAttributes, Status
+from cluster.core.node import Lifecycle, Liveness, NodeInfo, combined_state
 
 SEEN_AT = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -23,7 +23,7 @@ def record(node_id, incarnation=1, *, status=Status.ALIVE, lifecycle=Lifecycle.A
         node_id=node_id,
         incarnation=incarnation,
         status=status,
-        facts=Facts(lifecycle=lifecycle, **values),
+        facts=NodeAttributes(lifecycle=lifecycle, **values),
     )
 
 
@@ -35,7 +35,7 @@ def info(node_id, *, lifecycle=Lifecycle.ACTIVE, liveness=Liveness.ALIVE, **fiel
     }
     return NodeInfo(
         node_id=node_id,
-        state=project(lifecycle, liveness),
+        state=combined_state(lifecycle, liveness),
         last_seen=SEEN_AT,
         lifecycle=lifecycle,
         liveness=liveness,

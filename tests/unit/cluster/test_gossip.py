@@ -6,11 +6,11 @@ import pytest
 
 from cluster.core.gossip import (
     GossipMessage,
-    answer,
+    build_follow_up,
+    build_reply,
+    build_request,
     choose_peers,
-    closing,
     message_from_json,
-    opening,
     reply_from_json,
 )
 from cluster.core.membership import MalformedMessage, Membership
@@ -51,19 +51,19 @@ def test_single_node_chooses_no_peers():
 def test_equal_tables_exchange_only_digest():
     table = Membership([record("a"), record("b")])
 
-    reply = answer("b", table, opening("a", table, {}))
+    reply = build_reply("b", table, build_request("a", table, {}))
 
     assert reply.records == ()
-    assert closing("a", table, reply) is None
+    assert build_follow_up("a", table, reply) is None
 
 
 def test_differing_tables_converge_after_one_exchange():
     ours = Membership([record("a", 2), record("b", 1)])
     theirs = Membership([record("b", 4), record("c", 1)])
 
-    reply = answer("b", theirs, opening("a", ours, {}))
+    reply = build_reply("b", theirs, build_request("a", ours, {}))
     ours = ours.merge(Membership(reply.records))
-    theirs = theirs.merge(Membership(closing("a", ours, reply).records))
+    theirs = theirs.merge(Membership(build_follow_up("a", ours, reply).records))
 
     assert ours == theirs
     assert {r.node_id: r.incarnation for r in ours} == {"a": 2, "b": 4, "c": 1}
@@ -72,13 +72,15 @@ def test_differing_tables_converge_after_one_exchange():
 def test_push_only_message_gets_no_records_in_reply():
     table = Membership([record("a"), record("b")])
 
-    assert answer("b", table, GossipMessage(incarnation=1, records=(record("a"),))).records == ()
+    assert (
+        build_reply("b", table, GossipMessage(incarnation=1, records=(record("a"),))).records == ()
+    )
 
 
 def test_messages_round_trip_through_json():
     table = Membership([record("a", 3)])
-    message = opening("a", table, {"frontiers": {"1": 2}})
-    reply = answer("b", table.merge(Membership([record("b", 2)])), message)
+    message = build_request("a", table, {"frontiers": {"1": 2}})
+    reply = build_reply("b", table.merge(Membership([record("b", 2)])), message)
 
     assert message_from_json(message.to_json()) == message
     assert reply_from_json(reply.to_json()) == reply

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.core.node import Lifecycle, Liveness, NodeState, can_become, project
+from cluster.core.node import Lifecycle, Liveness, NodeState, combined_state, is_valid_transition
 from tests.unit.cluster.nodes import info
 
 
@@ -12,17 +12,17 @@ def test_node_states_match_specification():
 
 @pytest.mark.parametrize("lifecycle", [s for s in Lifecycle if s != Lifecycle.LEFT])
 def test_failed_overrides_every_state(lifecycle):
-    assert project(lifecycle, Liveness.FAILED) is NodeState.FAILED
-    assert project(lifecycle, Liveness.SUSPECT).value == lifecycle.value
-    assert project(lifecycle, Liveness.ALIVE).value == lifecycle.value
+    assert combined_state(lifecycle, Liveness.FAILED) is NodeState.FAILED
+    assert combined_state(lifecycle, Liveness.SUSPECT).value == lifecycle.value
+    assert combined_state(lifecycle, Liveness.ALIVE).value == lifecycle.value
 
 
 def test_departed_node_never_shows_as_failed():
-    assert project(Lifecycle.LEFT, Liveness.FAILED) is NodeState.LEAVING
+    assert combined_state(Lifecycle.LEFT, Liveness.FAILED) is NodeState.LEAVING
 
 
 def test_every_state_can_transition_to_starting():
-    assert all(can_become(state, Lifecycle.STARTING) for state in Lifecycle)
+    assert all(is_valid_transition(state, Lifecycle.STARTING) for state in Lifecycle)
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_every_state_can_transition_to_starting():
     ],
 )
 def test_transitions_cannot_skip_states(old, new):
-    assert not can_become(old, new)
+    assert not is_valid_transition(old, new)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,13 @@ import random
 from datetime import UTC, datetime, timedelta
 
 from cluster.core.node import Liveness
-from cluster.core.probe_helpers import FLAP_WINDOW, HOLD, HOLD_MAX, choose_helpers, held_until
+from cluster.core.probe_helpers import (
+    FLAP_PENALTY,
+    FLAP_PENALTY_MAX,
+    FLAP_WINDOW,
+    choose_helpers,
+    flap_penalty_end,
+)
 from tests.unit.cluster.nodes import info
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -22,15 +28,15 @@ def test_indirect_probe_uses_two_other_live_members():
 def test_hold_down_starts_at_failure_limit_and_doubles():
     def hold(count, limit=3):
         failures = [NOW - timedelta(seconds=i) for i in range(count)]
-        until = held_until(failures, NOW, limit=limit)
+        until = flap_penalty_end(failures, NOW, limit=limit)
         return None if until is None else until - NOW
 
     assert hold(2) is None
-    assert [hold(3), hold(4), hold(5)] == [HOLD, 2 * HOLD, 4 * HOLD]
-    assert hold(30) == HOLD_MAX
+    assert [hold(3), hold(4), hold(5)] == [FLAP_PENALTY, 2 * FLAP_PENALTY, 4 * FLAP_PENALTY]
+    assert hold(30) == FLAP_PENALTY_MAX
     assert hold(30, limit=0) is None
 
 
 def test_old_failures_expire():
     failures = [NOW - FLAP_WINDOW, NOW - FLAP_WINDOW - timedelta(hours=1), NOW]
-    assert held_until(failures, NOW, limit=2) is None
+    assert flap_penalty_end(failures, NOW, limit=2) is None

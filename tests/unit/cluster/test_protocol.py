@@ -20,4 +20,4 @@ def test_highest_common_protocol_version_is_chosen(monkeypatch, own, theirs, ver
     monkeypatch.setattr(protocol_versions, "OLDEST", own[0])
     monkeypatch.setattr(protocol_versions, "NEWEST", own[1])
 
-    assert protocol_versions.agreed(theirs) == version
+    assert protocol_versions.negotiate(theirs) == version

@@ -25,7 +25,7 @@ from replication.log.core.envelope import (
 from replication.log.core.frames import LinkKey
 from rs3gw.common.crypto.secretbox import unseal_with
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Newer
+from rs3gw.storage.core.siblings import ConcurrentWinner
 from tests.unit.cluster.nodes import record
 
 RECORDED = Path(__file__).resolve().parents[2] / "vectors" / "wire-1"
@@ -97,7 +97,10 @@ RESULTS = [
     ItemResult(actor=7, seq=1, code="applied"),
     ItemResult(actor=7, seq=2, code="parked", reason="clock_skew: its clock is 90 s ahead"),
     ItemResult(
-        actor=7, seq=3, code="superseded", newer=Newer(9, VectorClock({7: 2}), VectorClock({8: 1}))
+        actor=7,
+        seq=3,
+        code="superseded",
+        newer=ConcurrentWinner(9, VectorClock({7: 2}), VectorClock({8: 1})),
     ),
 ]
 MEMBER = record(

@@ -10,14 +10,14 @@ from rs3gw.common import clock, hlc
 from rs3gw.s3 import response
 from rs3gw.s3.core import xml
 from rs3gw.s3.objects.list_operations import contents_xml, iso_ms
-from rs3gw.storage.listing import Listed
+from rs3gw.storage.listing import ListingRow
 
 YEAR_2100_MS = 4_102_444_800_000
 
 
 def line(key="a", **changes):
     """Return what the index has of an object."""
-    plain = Listed(key, "e" * 32, 5, hlc.pack(1_766_077_123_456), "{}", "{}", "", None)
+    plain = ListingRow(key, "e" * 32, 5, hlc.pack(1_766_077_123_456), "{}", "{}", "", None)
     return plain._replace(**changes)
 
 

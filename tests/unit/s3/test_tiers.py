@@ -8,7 +8,7 @@ import pytest
 from rs3gw.s3.tiers.core import blocks
 from rs3gw.s3.tiers.core.blocks import BLOCK_BYTES, FRAME_BYTES
 from rs3gw.s3.tiers.core.copies import CopyUsage, may_delete
-from rs3gw.storage.core.attribute_merging import TIER, Attribute, Mark, supersedes
+from rs3gw.storage.core.attribute_merging import TIER, Attribute, TierMark, supersedes
 from rs3gw.storage.core.siblings import Stamp
 
 
@@ -48,7 +48,7 @@ def test_remote_copy_is_deletable_only_if_unused_or_back_on_disk():
 
 
 def test_later_move_wins_despite_clock_skew():
-    first = Attribute(TIER, Mark(1, "a", "A").to_json(), Stamp(1, 1, 900))
-    second = Attribute(TIER, Mark(2).to_json(), Stamp(2, 1, 100))
+    first = Attribute(TIER, TierMark(1, "a", "A").to_json(), Stamp(1, 1, 900))
+    second = Attribute(TIER, TierMark(2).to_json(), Stamp(2, 1, 100))
     assert supersedes(second, first)
     assert not supersedes(first, second)

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from rs3gw.storage.core import block_sums
-from rs3gw.storage.core.block_sums import BLOCK_BYTES_MIN, BlockSums, Summing, crc, unpack
+from rs3gw.storage.core.block_sums import BLOCK_BYTES_MIN, BlockHasher, BlockSums, crc, unpack
 
 
 @pytest.fixture
@@ -16,7 +16,7 @@ def small(monkeypatch):
 
 
 def sums_of(data, rng):
-    summing = Summing()
+    summing = BlockHasher()
     while data:
         size = rng.randrange(1, 40)
         summing.update(data[:size])

@@ -33,12 +33,12 @@ ROW = (
     "{}",
     1,
 )
-WHOLE = (*ROW, *row_sums.of_row(ROW))
+WHOLE = (*ROW, *row_sums.row_checksums(ROW))
 
 
 def test_row_checksum_algorithm_is_stable():
     """Changing the checksum inputs would make every stored row look corrupt."""
-    assert row_sums.of_row(ROW) == (33804959861, 3313806495272749542)
+    assert row_sums.row_checksums(ROW) == (33804959861, 3313806495272749542)
 
 
 def flipped(value):
@@ -77,6 +77,6 @@ def test_json_dump_matches_postgresql_key_order_and_numbers():
 
 def test_wrong_is_latest_flag_is_distinguished_from_other_corruption():
     unmarked = [*WHOLE[:20], False, *WHOLE[21:]]
-    assert row_sums.has_wrong_mark(unmarked)
-    assert not row_sums.has_wrong_mark(WHOLE)
-    assert not row_sums.has_wrong_mark([*unmarked[:9], "other", *unmarked[10:]])
+    assert row_sums.has_wrong_latest_flag(unmarked)
+    assert not row_sums.has_wrong_latest_flag(WHOLE)
+    assert not row_sums.has_wrong_latest_flag([*unmarked[:9], "other", *unmarked[10:]])

@@ -24,7 +24,7 @@ from replication.core.events import (
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose_rule
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
-from rs3gw.storage.core.placing import HERE, STAND_IN, placed
+from rs3gw.storage.core.placing import HERE, STAND_IN, encode_placing
 from rs3gw.storage.core.siblings import NULL_VERSION
 
 STEPS_MAX = 20
@@ -211,7 +211,7 @@ def withdrawal_event(
         kind = EventKind.PUT_DELETE_MARKER
     facts = {**event.payload, **event.payload.get("was", {})}
     was = {name: facts[name] for name in _FACTS if facts.get(name)}
-    placing = placed(decided_hlc, is_here=False)
+    placing = encode_placing(decided_hlc, is_here=False)
     return replace(
         event,
         kind=kind,
@@ -224,7 +224,7 @@ def withdrawal_event(
 def restoration_event(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
     """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
     event = as_written(event)
-    placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
+    placing = max(encode_placing(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
 
 

@@ -46,7 +46,7 @@ class Command(BaseCommand):
             if token_startup.must_join():
                 token_startup.join(certificate, self._print)
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
-            certificates.check()
+            certificates.validate_certificates()
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
             data_location.lock_as_served()

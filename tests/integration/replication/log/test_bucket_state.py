@@ -232,7 +232,7 @@ def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
 def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     create(LOW, A, 1, 10)()
     tombstone = VectorClock({B: 2})
-    monkeypatch.setattr(bucket_rows, "bucket_histories", lambda bucket: [tombstone])
+    monkeypatch.setattr(bucket_rows, "version_clocks", lambda bucket: [tombstone])
     members = [SimpleNamespace(actor=B)]
     monkeypatch.setattr(bucket_state.cluster_selectors, "members", lambda: members)
     assert bucket_state.delete_context_for(Bucket.objects.get()) is None

@@ -22,7 +22,7 @@ from rs3gw.storage.uploads import NewUpload
 @pytest.fixture
 def bucket(db):
     clock_shards.init_clock()
-    stamp, _ = rows.take_stamp(0, clock.now_ms())
+    stamp, _ = rows.allocate_stamp(0, clock.now_ms())
     return bucket_rows.insert_bucket(
         name="photos", incarnation=uuid.uuid4(), owner="root", region="us-east-1", stamp=stamp
     )
@@ -114,11 +114,11 @@ def test_ended_upload_is_kept_until_all_members_are_notified(upload, named):
     complete(upload, named)
     EndedUpload.objects.update(untold=["away"])
     tomorrow = clock.utcnow() + timedelta(days=1)
-    stored.forget_ended(before=tomorrow)
+    stored.delete_old_outcomes(before=tomorrow)
     assert EndedUpload.objects.exists()
     # A node that has left is told nothing more.
     multipart_uploads.replicate_completed_uploads()
-    stored.forget_ended(before=tomorrow)
+    stored.delete_old_outcomes(before=tomorrow)
     assert not EndedUpload.objects.exists()
 
 

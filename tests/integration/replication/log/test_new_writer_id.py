@@ -55,9 +55,9 @@ def test_new_writer_id_restarts_sequence_and_continues_log(node):
 def test_node_is_behind_when_peer_has_more_of_its_writes(node):
     bucket_writes.create_bucket(name="one", owner="root")
 
-    assert not writer_ids.is_behind({})
-    assert not writer_ids.is_behind({node.actor: 1, 512: 90})
-    assert writer_ids.is_behind({node.actor: 2})
+    assert not writer_ids.has_lost_own_changes({})
+    assert not writer_ids.has_lost_own_changes({node.actor: 1, 512: 90})
+    assert writer_ids.has_lost_own_changes({node.actor: 2})
 
 
 def test_node_holding_less_than_it_reported_is_an_old_copy(node, monkeypatch):
@@ -158,7 +158,7 @@ def test_removed_node_refuses_writes_and_keeps_its_log(node, settings):
         removed_by="ann on node-2",
         removed_at=clock.utcnow(),
     )
-    cluster_selectors.forget()
+    cluster_selectors.invalidate_cache()
 
     with pytest.raises(WriteRefused, match="removed from the cluster by ann on node-2"):
         bucket_writes.create_bucket(name="two", owner="root")

@@ -10,7 +10,7 @@ from replication.log import bodies
 from replication.log.receiving import backfill
 from replication.log.writes import bucket_writes, quorum_reads
 from replication.repair import read_repair
-from replication.repair.core.missing_changes import MOMENT_SECONDS
+from replication.repair.core.missing_changes import GRACE_SECONDS
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -39,7 +39,7 @@ class Others:
 
 
 def is_up_to_date():
-    read_repair.note_frontiers("east-2", {})
+    read_repair.record_frontiers("east-2", {})
 
 
 def advance_clock(monkeypatch, seconds):
@@ -58,9 +58,9 @@ def lookup_count(what, outcome):
 
 def test_up_to_date_node_does_not_query_peers(region, others, bucket, django_assert_num_queries):
     is_up_to_date()
-    assert read_repair.seek_key(bucket, "k") is False
+    assert read_repair.fetch_missing_key(bucket, "k") is False
     with django_assert_num_queries(0):
-        assert read_repair.seek_missing_key(bucket, "k") is False
+        assert read_repair.fetch_key_if_behind(bucket, "k") is False
     assert others.asked == 0
 
 
@@ -69,11 +69,11 @@ def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypa
     others.answer = quorum_reads.encode_key_response(bucket, "k", "")
     forget_key(bucket, "k")
     is_up_to_date()
-    read_repair.note_frontiers("east-2", {FOREIGN: 9})
-    assert not read_repair.seek_key(bucket, "k")
-    advance_clock(monkeypatch, MOMENT_SECONDS)
+    read_repair.record_frontiers("east-2", {FOREIGN: 9})
+    assert not read_repair.fetch_missing_key(bucket, "k")
+    advance_clock(monkeypatch, GRACE_SECONDS)
     before = lookup_count("key", "found")
-    assert read_repair.seek_key(bucket, "k")
+    assert read_repair.fetch_missing_key(bucket, "k")
     found = selectors.find_entry(bucket, "k")
     assert b"".join(bodies.open_body(found)) == b"text"
     assert (others.asked, lookup_count("key", "found") - before) == (1, 1)
@@ -81,27 +81,27 @@ def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypa
 
 def test_peer_queries_stop_once_node_catches_up(region, others, bucket, monkeypatch):
     is_up_to_date()
-    read_repair.note_frontiers("east-2", {FOREIGN: 1})
-    advance_clock(monkeypatch, MOMENT_SECONDS)
-    assert not read_repair.seek_key(bucket, "none") and others.asked == 1
+    read_repair.record_frontiers("east-2", {FOREIGN: 1})
+    advance_clock(monkeypatch, GRACE_SECONDS)
+    assert not read_repair.fetch_missing_key(bucket, "none") and others.asked == 1
     region.arrive(bucket, "k", FOREIGN, 1)
-    assert not read_repair.seek_key(bucket, "none") and others.asked == 1
+    assert not read_repair.fetch_missing_key(bucket, "none") and others.asked == 1
 
 
 def test_joining_node_always_queries_peers(region, others, bucket):
     is_up_to_date()
     Node.objects.filter(is_self=True).update(state="joining")
     read_repair.cluster_selectors.forget()
-    read_repair.seek_key(bucket, "none")
+    read_repair.fetch_missing_key(bucket, "none")
     assert others.asked == 1
 
 
 def test_malformed_peer_response_counts_as_not_found(region, others, bucket):
     others.answer = b"{"
-    assert read_repair.seek_key(bucket, "k") is False
-    assert read_repair.seek_missing_bucket("elsewhere") is False
+    assert read_repair.fetch_missing_key(bucket, "k") is False
+    assert read_repair.fetch_bucket_if_behind("elsewhere") is False
     others.answer = json.dumps({"buckets": 5}).encode()
-    assert read_repair.seek_missing_bucket("elsewhere") is False
+    assert read_repair.fetch_bucket_if_behind("elsewhere") is False
 
 
 def test_bucket_fetched_from_peer_includes_its_settings(region, others, bucket):
@@ -113,10 +113,10 @@ def test_bucket_fetched_from_peer_includes_its_settings(region, others, bucket):
     backfill.Register.objects.all().delete()
     assert selectors.find_bucket("photos") is None
     others.answer = json.dumps(snapshot, default=str).encode()
-    assert read_repair.seek_missing_bucket("photos")
+    assert read_repair.fetch_bucket_if_behind("photos")
     assert bucket_writes.get_bucket_setting(selectors.get_bucket("photos"), "policy") == "{}"
 
 
 def test_bucket_unknown_to_peers_is_not_found(region, others):
     others.answer = json.dumps(backfill.control_snapshot("none")).encode()
-    assert not read_repair.seek_missing_bucket("none")
+    assert not read_repair.fetch_bucket_if_behind("none")

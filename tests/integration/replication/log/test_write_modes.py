@@ -32,7 +32,7 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, bucket_rows, clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.core.siblings import Newer
+from rs3gw.storage.core.siblings import ConcurrentWinner
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
 from tests.answers import members_answer
 from tests.integration.replication.member_nodes import node
@@ -121,7 +121,7 @@ def test_quorum_write_needs_one_of_two_peers(region, bucket):
 
 
 def test_batch_delete_sends_all_deletes_before_waiting(region, bucket):
-    ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
+    ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
     held = {}
 
     def answer_at_the_last(write, peer):
@@ -182,7 +182,7 @@ def test_node_still_copying_buckets_refuses_writes(region, bucket, monkeypatch):
 
 
 def test_write_is_restamped_above_newer_version_on_member(region, bucket):
-    ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
+    ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_once(write, peer):
         if len(region.pushed) == 1:
@@ -206,7 +206,7 @@ def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
     ahead = hlc.pack(clock.now_ms() + 5000)
 
     def overtake(write, peer):
-        beaten = Newer(ahead, VectorClock({77: 3}))
+        beaten = ConcurrentWinner(ahead, VectorClock({77: 3}))
         first = region.pushed[0]
         followed = replace(beaten, seen=VectorClock({78: 1, first.actor: first.seq}))
         write.record_newer(peer, beaten if len(region.pushed) == 1 else followed)
@@ -217,7 +217,7 @@ def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
 
 
 def test_write_is_not_restamped_above_later_local_write(region, bucket):
-    ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
+    ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_after_another(write, peer):
         region.on_push = lambda write, peer: write.confirm(peer)
@@ -235,7 +235,7 @@ def test_write_is_not_restamped_above_later_local_write(region, bucket):
 def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change):
     put(bucket)
     region.pushed.clear()
-    ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock())
+    ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock())
     region.on_push = lambda write, peer: (
         write.record_newer(peer, ahead) if len(region.pushed) == 1 else write.confirm(peer)
     )
@@ -256,7 +256,7 @@ def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change)
 
 def test_write_is_indeterminate_after_restamp_limit(region, bucket):
     region.on_push = lambda write, peer: write.record_newer(
-        peer, Newer(write.event.hlc + 1, VectorClock())
+        peer, ConcurrentWinner(write.event.hlc + 1, VectorClock())
     )
     with pytest.raises(WriteIndeterminate):
         put(bucket)

@@ -46,7 +46,7 @@ from replication.repair.healing.healing_jobs import start_scrub
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
-from rs3gw.storage.core.placing import placed
+from rs3gw.storage.core.placing import encode_placing
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_copy
 from tests.answers import own_response
@@ -65,7 +65,7 @@ def node(db, settings, monkeypatch):
     identity.ensure()
     clock_shards.init_clock()
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
-    monkeypatch.setattr(index_comparison, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(index_comparison, "RECHECK_DELAY_SECONDS", 0)
 
 
 class PeerState:
@@ -227,7 +227,7 @@ def test_large_index_is_recounted_incrementally(bucket, peer, monkeypatch, by_sc
     ObjectVersion.objects.filter(key="row-7").delete()
     IndexChange.objects.all().delete()
     if by_scrub:
-        scrub.read_all(Turn.take(start_scrub("test")), tranquility=0)
+        scrub.run_scrub(Turn.take(start_scrub("test")), tranquility=0)
     assert [run_comparison(peer).keys_repaired for _ in range(3)] == (
         [1, 0, 0] if by_scrub else [0, 0, 1]
     )
@@ -258,7 +258,7 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
         merge_copy(entries.entry_from_event(withdrawal_event(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
-        row.placing = placed(9, is_here=True) if row.key == "k2" else row.placing
+        row.placing = encode_placing(9, is_here=True) if row.key == "k2" else row.placing
     assert run_comparison(peer).causes == {"concurrent": 2}
     assert run_comparison(peer).is_equal
     assert (text_of(bucket, "k1"), text_of(bucket, "k2")) == (None, "text 2")
@@ -294,11 +294,11 @@ def test_key_arriving_between_two_passes_counts_as_in_flight(bucket, peer, monke
 def test_comparison_job_can_be_cancelled_and_started_again(bucket, peer):
     [run] = comparison_jobs.start(author="olga")
     controls.cancel(run, author="olga")
-    comparison_jobs.work()
+    comparison_jobs.run_open_jobs()
     run.refresh_from_db()
     assert (run.state, run.started_at) == ("cancelled", None)
     [second] = comparison_jobs.start(peer="east-2", author="olga")
-    comparison_jobs.work()
+    comparison_jobs.run_open_jobs()
     second.refresh_from_db()
     assert (second.state, second.is_equal, second.total) == ("done", True, 1)
     with pytest.raises(ControlError):
@@ -307,27 +307,27 @@ def test_comparison_job_can_be_cancelled_and_started_again(bucket, peer):
 
 def test_paused_comparison_stops_before_next_step_and_can_resume(bucket, peer, monkeypatch):
     [run] = comparison_jobs.start(author="olga")
-    answer = index_queries.answer
+    answer = index_queries.run_query
 
     def pause_meanwhile(*args):
         controls.pause(Comparison.objects.get(), author="olga")
-        assert comparison_jobs.why_tombstones_stay() == "indexes are being compared"
+        assert comparison_jobs.tombstone_cleanup_blocker() == "indexes are being compared"
         return answer(*args)
 
     with monkeypatch.context() as patched:
-        patched.setattr(index_queries, "answer", pause_meanwhile)
-        comparison_jobs.work()
+        patched.setattr(index_queries, "run_query", pause_meanwhile)
+        comparison_jobs.run_open_jobs()
     run.refresh_from_db()
-    assert (run.state, run.done, comparison_jobs.why_tombstones_stay()) == ("paused", 0, "")
+    assert (run.state, run.done, comparison_jobs.tombstone_cleanup_blocker()) == ("paused", 0, "")
     controls.resume(run, author="olga")
-    comparison_jobs.work()
+    comparison_jobs.run_open_jobs()
     run.refresh_from_db()
     assert (run.state, run.is_equal) == ("done", True)
 
 
 def test_comparison_with_removed_node_fails(bucket, peer):
     run = Comparison.objects.create(peer="gone", created_at=clock.utcnow())
-    comparison_jobs.work()
+    comparison_jobs.run_open_jobs()
     run.refresh_from_db()
     assert run.state == "failed"
     assert run.last_error == "gone is not another node of this region any more."
@@ -351,7 +351,7 @@ def test_compare_command_reports_and_repairs_differences(bucket, peer, capsys):
 
 def test_changes_of_lost_writer_are_fetched_from_peer(bucket, peer, settings):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.watch.clear()
+    gaps.gap_tracker.clear()
     rows = [row for row in peer.rows[ObjectVersion] if row.key in {"k0", "k1"}]
     for seq, row in enumerate(rows, start=1):
         row.actor, row.seq, row.context = LOST_WRITER, seq, {}
@@ -403,15 +403,15 @@ def test_leaving_node_waits_until_peers_have_its_applied_changes(bucket, peer, m
             said.append((done, total))
             peer.frontiers[str(LOST_WRITER)] = len(said)
 
-    monkeypatch.setattr(gaps, "LOOK_SECONDS", 0)
-    gaps.hand_over(Progress())
+    monkeypatch.setattr(gaps, "POLL_SECONDS", 0)
+    gaps.wait_for_handover(Progress())
 
     assert said == [(0, 1), (0, 1), (1, 1)]
 
 
 def test_gaps_of_live_writer_are_not_fetched_from_peers(bucket, peer, settings, monkeypatch):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.watch.clear()
+    gaps.gap_tracker.clear()
     alive = NodeInfo(
         node_id="east-2",
         address="127.0.0.2:9",
@@ -450,10 +450,10 @@ def test_fetched_entries_include_inline_bodies(bucket):
 
 
 def test_tombstones_are_kept_during_comparison(bucket, peer):
-    assert comparison_jobs.why_tombstones_stay() == ""
+    assert comparison_jobs.tombstone_cleanup_blocker() == ""
     [run] = comparison_jobs.start(author="olga")
     turn = Turn.take(run)
-    assert comparison_jobs.why_tombstones_stay() == "indexes are being compared"
+    assert comparison_jobs.tombstone_cleanup_blocker() == "indexes are being compared"
     assert member_progress.tombstone_retention_reason() == "indexes are being compared"
     turn.release()
-    assert comparison_jobs.why_tombstones_stay() == ""
+    assert comparison_jobs.tombstone_cleanup_blocker() == ""

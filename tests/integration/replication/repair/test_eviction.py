@@ -9,7 +9,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import Lifecycle
 from cluster.models import Node, NodeTransition
-from cluster.services.member_table import REMOVED_WHILE_AWAY
+from cluster.services.member_table import REMOVED_WHILE_DOWN
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import KNOWN_VERSIONS
 from replication.log.sending import lanes, operator_actions
@@ -48,7 +48,7 @@ def three(region):
 
 
 def open_ids():
-    cluster_selectors.forget()
+    cluster_selectors.invalidate_cache()
     return member_progress.evicted_ids()
 
 
@@ -122,21 +122,21 @@ def test_evicted_or_removed_sender_is_outdated(three):
     eviction.evict_member("node-3", reason="", author="olga")
     assert member_progress.is_evicted_or_removed("node-3")
     Node.objects.filter(node_id="node-2").update(state="left")
-    cluster_selectors.forget()
+    cluster_selectors.invalidate_cache()
     assert member_progress.is_evicted_or_removed("node-2")
     assert not member_progress.is_evicted_or_removed("node-9")
 
 
 def test_eviction_is_gossiped_and_ends_on_rejoin(three):
-    eviction.save_from_gossip("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
+    eviction.merge_gossip_section("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == {"node-3"}
-    assert eviction.for_gossip()["evicted"] == {"node-3": [5, "away"]}
-    eviction.save_from_gossip("node-3", gossip_section(actor=THIRD, rejoined=4))
+    assert eviction.gossip_section()["evicted"] == {"node-3": [5, "away"]}
+    eviction.merge_gossip_section("node-3", gossip_section(actor=THIRD, rejoined=4))
     assert open_ids() == {"node-3"}
-    eviction.save_from_gossip("node-3", gossip_section(actor=THIRD, rejoined=6))
+    eviction.merge_gossip_section("node-3", gossip_section(actor=THIRD, rejoined=6))
     assert open_ids() == set()
     assert Lane.objects.filter(destination="node-3").exists()
-    eviction.save_from_gossip("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
+    eviction.merge_gossip_section("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == set()
 
 
@@ -145,8 +145,8 @@ def test_eviction_ends_when_node_gets_new_disk_or_leaves(three):
         Eviction.objects.all().delete()
         eviction.evict_member("node-3", reason="", author="olga")
         Node.objects.filter(node_id="node-3").update(**{field: value})
-        cluster_selectors.forget()
-        eviction.end_settled()
+        cluster_selectors.invalidate_cache()
+        eviction.end_obsolete_evictions()
         assert open_ids() == set()
 
 
@@ -161,7 +161,7 @@ def test_eviction_ends_when_node_gets_new_disk_or_leaves(three):
     ],
 )
 def test_malformed_eviction_gossip_is_ignored(three, section):
-    eviction.save_from_gossip("node-2", section)
+    eviction.merge_gossip_section("node-2", section)
     assert not MemberFrontier.objects.exists()
     assert not Eviction.objects.exists()
 
@@ -170,20 +170,20 @@ def test_frontier_reports_are_rate_limited(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
     member_progress.forget_member("node-2")
-    eviction.save_from_gossip("node-2", gossip_section())
+    eviction.merge_gossip_section("node-2", gossip_section())
     first = MemberFrontier.objects.get(node_id="node-2")
     now[0] += 1
-    eviction.save_from_gossip("node-2", gossip_section(settled={str(PEER): 1}))
+    eviction.merge_gossip_section("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {}
     now[0] += 2
-    eviction.save_from_gossip("node-2", gossip_section(settled={str(PEER): 1}))
+    eviction.merge_gossip_section("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {str(PEER): 1}
-    eviction.save_from_gossip("node-2", gossip_section(actor=THIRD))
+    eviction.merge_gossip_section("node-2", gossip_section(actor=THIRD))
     assert MemberFrontier.objects.count() == 1
 
 
 def test_gossip_closes_only_gaps_skipped_for_this_node(three):
-    eviction.save_from_gossip(
+    eviction.merge_gossip_section(
         "node-2", gossip_section(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
     assert member_progress.own_progress().frontiers[PEER] == 3
@@ -212,10 +212,10 @@ def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
 
 
 def receive_own_eviction(three):
-    eviction.save_from_gossip(
+    eviction.merge_gossip_section(
         "node-2", gossip_section(evicted={three.own.node_id: [3, "away for a week"]})
     )
-    cluster_selectors.forget()
+    cluster_selectors.invalidate_cache()
 
 
 def test_node_notified_of_its_eviction_rejoins_once(three):
@@ -226,8 +226,8 @@ def test_node_notified_of_its_eviction_rejoins_once(three):
     assert not lanes.due_lane_ids()
     Eviction.objects.update(ended_at=clock.utcnow())
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
-    cluster_selectors.forget()
-    assert eviction.for_gossip()["rejoined"] == 3
+    cluster_selectors.invalidate_cache()
+    assert eviction.gossip_section()["rejoined"] == 3
     receive_own_eviction(three)
     assert not member_progress.is_rejoining()
 
@@ -239,12 +239,12 @@ def test_node_removed_while_offline_rejoins_as_evicted(three):
         node=own,
         new="starting",
         incarnation=4,
-        reason=REMOVED_WHILE_AWAY,
+        reason=REMOVED_WHILE_DOWN,
         created_at=clock.utcnow(),
     )
-    cluster_selectors.forget()
-    eviction.note_removal(own.node_id)
-    assert member_progress.own_eviction().reason == REMOVED_WHILE_AWAY
+    cluster_selectors.invalidate_cache()
+    eviction.evict_self_if_removed(own.node_id)
+    assert member_progress.own_eviction().reason == REMOVED_WHILE_DOWN
 
 
 class Member:
@@ -268,7 +268,7 @@ def member(monkeypatch):
 
 def reviewed(three):
     receive_own_eviction(three)
-    return returned_members.review(cluster_selectors.member("node-2"))
+    return returned_members.reconcile_after_eviction(cluster_selectors.member("node-2"))
 
 
 def listed_keys(bucket):
@@ -302,7 +302,7 @@ def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, m
 def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
     receive_own_eviction(three)
     three.put(bucket, "new")
-    assert returned_members.review(cluster_selectors.member("node-2")) == 0
+    assert returned_members.reconcile_after_eviction(cluster_selectors.member("node-2")) == 0
     assert listed_keys(bucket) == ["new"]
     assert ReplicationEventRecord.objects.filter(key="new").exists()
     assert not SkippedEvent.objects.filter(actor__in=ClockShard.objects.values("actor")).filter(
@@ -312,7 +312,7 @@ def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
 
 def test_node_that_was_not_evicted_quarantines_nothing(three, bucket, member):
     three.put(bucket, "k")
-    assert returned_members.review(cluster_selectors.member("node-2")) == 0
+    assert returned_members.reconcile_after_eviction(cluster_selectors.member("node-2")) == 0
     assert listed_keys(bucket) == ["k"]
 
 
@@ -334,7 +334,7 @@ def test_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket,
     reviewed(three)
     row = QuarantinedVersion.objects.get()
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
-    cluster_selectors.forget()
+    cluster_selectors.invalidate_cache()
     bucket_writes.delete_bucket(bucket=bucket)
     taken = bucket_writes.create_bucket(name=bucket.name, owner="bob")
     with pytest.raises(ControlError, match="another account has its name"):
@@ -380,7 +380,7 @@ def test_member_reports_its_state_of_each_queried_version(three, bucket):
         [incarnation, "never", "null", PEER, 5],
         ["00000000-0000-0000-0000-000000000000", "kept", "null", PEER, 5],
     ]
-    assert returned_members.what_is_known(asked) == [
+    assert returned_members.report_known_versions(asked) == [
         ["row", "version", "applied", "sends"],
         ["version", "applied", "sends"],
         ["refuses"],

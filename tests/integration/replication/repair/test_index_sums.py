@@ -9,7 +9,7 @@ from django.db import connection, transaction
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import IndexChange, IndexSum, IndexSumState
 from replication.repair.anti_entropy import index_sums
-from replication.repair.core.sum_arithmetic import runs, sum_by_span
+from replication.repair.core.sum_arithmetic import consecutive_runs, sum_by_span
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -41,7 +41,7 @@ def recomputed_sums():
 
 def test_span_sums_match_known_values():
     assert sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"}) == {(512, 1): 886338533108723}
-    assert runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
+    assert consecutive_runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -63,7 +63,7 @@ def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monke
             if rng.random() < 0.3:
                 object_writes.delete_object(bucket=bucket, key=key, version_id="null")
             if rng.random() < 0.2:
-                index_sums.fold()
+                index_sums.apply_pending_changes()
         position, _ = index_sums.recount(position)
     assert stored_sums() == recomputed_sums() != set()
 

@@ -49,7 +49,7 @@ def trim():
 def upkeep():
     """Trim the log, then forget; as the worker does."""
     trim()
-    return log_and_tombstone_cleanup.forget_tombstones()
+    return log_and_tombstone_cleanup.purge_tombstones()
 
 
 def put_and_delete(region, bucket, key="k"):
@@ -170,7 +170,7 @@ def test_purge_handles_several_pages_of_tombstones(region, bucket, monkeypatch):
 
 def test_purge_resumes_after_reaching_scan_limit(region, bucket, monkeypatch):
     monkeypatch.setattr(log_and_tombstone_cleanup, "BATCH_ROWS", 2)
-    monkeypatch.setattr(log_and_tombstone_cleanup, "TOMBSTONES_LOOKED_AT_MAX", 4)
+    monkeypatch.setattr(log_and_tombstone_cleanup, "TOMBSTONES_SCANNED_MAX", 4)
     for number in range(6):
         put_and_delete(region, bucket, f"k{number}")
     assert [upkeep(), upkeep()] == [4, 2]
@@ -207,7 +207,7 @@ def test_attributes_of_removed_versions_are_purged(region, bucket):
     write(VersionDot(PEER, 5), kept)
     AppliedActor.objects.create(actor=THIRD, frontier=9)
     write(VersionDot(THIRD, 5), kept)
-    log_and_tombstone_cleanup.tidy()
+    log_and_tombstone_cleanup.purge_obsolete_rows()
     left = set(VersionAttribute.objects.values_list("actor", "seq"))
     assert left == {(entry.actor, entry.seq), (PEER, 5)}
 
@@ -217,7 +217,7 @@ def test_old_register_revisions_are_purged(region, bucket, monkeypatch):
     for number in range(6):
         bucket_writes.put_bucket_setting(bucket=bucket, name="cors", value=str(number))
     register = Register.objects.get(name="cors")
-    log_and_tombstone_cleanup.tidy()
+    log_and_tombstone_cleanup.purge_obsolete_rows()
     left = RegisterRevision.objects.filter(register=register).order_by("pk")
     assert [row.value["text"] for row in left] == ["3", "4", "5"]
 
@@ -235,7 +235,7 @@ def test_done_deliveries_are_purged_and_parked_ones_kept(region, bucket):
             created_at=clock.utcnow() - LATER,
             settled_at=clock.utcnow() - LATER,
         )
-        log_and_tombstone_cleanup.tidy()
+        log_and_tombstone_cleanup.purge_obsolete_rows()
         assert Delivery.objects.filter(pk=row.pk).exists() == (state == DeliveryState.PARKED)
 
 
@@ -251,7 +251,7 @@ def test_deleted_bucket_is_purged_in_stages(region, bucket):
         assert Bucket.objects.filter(pk=bucket.pk).exists(), step
         trim()
         region.say("node-2")
-        log_and_tombstone_cleanup.tidy()
+        log_and_tombstone_cleanup.purge_obsolete_rows()
     assert not Bucket.objects.exists()
     assert not Register.objects.filter(scope__startswith="bucket:").exists()
     again = bucket_writes.create_bucket(name="photos")
@@ -264,7 +264,7 @@ def test_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     bucket_writes.delete_bucket(bucket=bucket)
     for _ in range(4):
         trim()
-        log_and_tombstone_cleanup.tidy()
+        log_and_tombstone_cleanup.purge_obsolete_rows()
     assert Bucket.objects.filter(pk=bucket.pk).exists()
 
 
@@ -275,7 +275,7 @@ def test_remote_region_gaps_close_when_sender_has_nothing_pending(region, bucket
         actor=remote, frontier=2, islands=[[5, 6], [9, 9]], is_remote=True, settled=8
     )
     region.say("node-2", settled={remote: 7})
-    log_and_tombstone_cleanup.tidy()
+    log_and_tombstone_cleanup.purge_obsolete_rows()
     row = AppliedActor.objects.get(actor=remote)
     assert (row.frontier, row.islands) == (7, [[9, 9]])
 
@@ -291,7 +291,7 @@ def test_skipped_event_is_gossiped_until_member_closes_gap(region, bucket):
         lane=lane, event=event, state=DeliveryState.PARKED, created_at=clock.utcnow()
     )
     operator_actions.skip_parked([delivery], reason="olga: broken")
-    assert eviction.for_gossip()["skipped"] == {"node-2": [[event.actor, event.seq, event.seq]]}
+    assert eviction.gossip_section()["skipped"] == {"node-2": [[event.actor, event.seq, event.seq]]}
     region.say("node-2")
     trim()
-    assert "skipped" not in eviction.for_gossip()
+    assert "skipped" not in eviction.gossip_section()

@@ -25,7 +25,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import selectors
-from rs3gw.storage.core.bucket_name_rules import past_name
+from rs3gw.storage.core.bucket_name_rules import point_in_time_name
 from tests.integration.s3.in_process import client_of_views
 from tests.integration.s3.restore_jobs import restore
 from tests.integration.s3.sample_policies import client_of, policy
@@ -76,7 +76,7 @@ def moment(s3, wait):
 
 @pytest.fixture
 def view(moment):
-    return past_name("photos", moment)
+    return point_in_time_name("photos", moment)
 
 
 def contents(s3, bucket="photos"):
@@ -202,7 +202,7 @@ def test_versions_expire_by_time_of_replacement(api, s3, view, wait):
     run_lifecycle()
     run_lifecycle()
     assert [one["Key"] for one in versions(s3)] == ["b", "new/note", "same", "same"]
-    assert contents(s3, past_name("photos", clock.utcnow() - timedelta(minutes=2))) == NOW
+    assert contents(s3, point_in_time_name("photos", clock.utcnow() - timedelta(minutes=2))) == NOW
     assert error_of(s3.list_objects, Bucket=view) == "InvalidRequest"
 
 
@@ -241,7 +241,7 @@ def test_past_view_shows_conflict_winner(s3, region, wait):
     resolving.save_strategy(bucket=bucket, kind="custom", resolver="region us-east-1", author="")
     receive(from_europe("same", 1, version_id="m", is_delete_marker=True, context=VectorClock()))
     wait(2)
-    view = past_name("photos", clock.utcnow())
+    view = point_in_time_name("photos", clock.utcnow())
     assert contents(s3) == {"same": "old same"}
     wait(2)
     s3.delete_object(Bucket="photos", Key="same")

@@ -84,7 +84,7 @@ def test_corrupt_file_is_not_uploaded(keep, monkeypatch, size_bytes):
     rotten = blobs.incoming_directory() / "rotten"
     rotten.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     with pytest.raises(BodyStoreRefused):
-        s3_bodies.take(sha256, rotten)
+        s3_bodies.upload(sha256, rotten)
     assert stored_bodies(server) == {}
     rotten.unlink()
 

@@ -25,7 +25,7 @@ from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
 from rs3gw.storage import blobs, body_upkeep, checks, s3_bodies, s3_body_client, unused_bodies
-from rs3gw.storage.blobs import open_held
+from rs3gw.storage.blobs import open_local
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ObjectVersion
@@ -110,7 +110,7 @@ def test_body_is_read_whole_and_in_ranges(store, put):
     assert blobs.file_path(SHA256).exists() == (store == "file")
     assert incoming_files() == []
     assert blobs.stored_bytes("0" * 64) is None
-    assert open_held("0" * 64) is None
+    assert open_local("0" * 64) is None
 
 
 def test_small_and_encrypted_bodies_round_trip(store, put, bucket):
@@ -120,7 +120,7 @@ def test_small_and_encrypted_bodies_round_trip(store, put, bucket):
     headers = ObjectHeaders(encryption={"algorithm": "AES256", "key_md5": "of the client"})
     entry = object_writes.put_object(bucket=bucket, key="sealed", body=body, headers=headers)
     assert b"".join(bodies.open_body(entry, 7, 100_000, key=key)) == DATA[7:100_007]
-    held = open_held(entry.sha256)
+    held = open_local(entry.sha256)
     assert DATA[:1000] not in b"".join(held.read(0, held.size_bytes))
 
 
@@ -150,8 +150,8 @@ def test_drop_spares_recently_written_body(store, put):
 
 
 def test_body_received_in_chunks_is_assembled(store):
-    assert blobs.receive_rest(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
-    held = open_held(SHA256)
+    assert blobs.resume_receive(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
+    held = open_local(SHA256)
     assert b"".join(held.read(0, held.size_bytes)) == DATA
     assert incoming_files() == []
 
@@ -196,8 +196,8 @@ def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch)
 
     watch_s3(monkeypatch, before=ask)
     assert bodies.has_body(small.sha256)
-    assert body_checks.verdict_of(small.sha256, 5) == BodyAction.KEEP
-    assert b"".join(open_held(small.sha256).read(1, 3)) == b"mal"
+    assert body_checks.required_action(small.sha256, 5) == BodyAction.KEEP
+    assert b"".join(open_local(small.sha256).read(1, 3)) == b"mal"
     assert read(small) == b"small"
 
 
@@ -221,9 +221,9 @@ def test_renewing_body_restarts_grace_period(at_endpoint, put):
     put()
     ObjectVersion.objects.all().delete()
     sweep(0)
-    mark = s3_bodies._unneeded(SHA256)
+    mark = s3_bodies._unused_marker(SHA256)
     os.utime(mark, (1, 1))
-    blobs.renew(SHA256)
+    blobs.reset_age(SHA256)
     assert sweep(0.5) == 0
     os.utime(mark, (1, 1))
     assert sweep(0.9) == 1
@@ -247,11 +247,11 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
         assert sweep(2) == 0
         other = hashlib.sha256(DATA[1:]).hexdigest()
         with pytest.raises(BodyStoreDown):
-            blobs.receive_rest(other, 0, [DATA[1:]])
+            blobs.resume_receive(other, 0, [DATA[1:]])
         assert blobs.received_bytes(other) == len(DATA) - 1
     finally:
         server.start()
-    assert blobs.receive_rest(other, len(DATA) - 1, []) == len(DATA) - 1
+    assert blobs.resume_receive(other, len(DATA) - 1, []) == len(DATA) - 1
     assert read(entry) == DATA
 
 
@@ -284,7 +284,7 @@ def test_interrupted_body_read_resumes_at_offset(at_endpoint, put, monkeypatch):
 
 def test_corrupt_body_is_quarantined_and_queued_for_repair(at_endpoint, put, place):
     entry = put()
-    recent_failures.forget()
+    recent_failures.clear()
     client_of(place.url).put_object(**at_endpoint._location(SHA256), Body=b"something else")
     with pytest.raises(BodyMissing):
         read(entry)

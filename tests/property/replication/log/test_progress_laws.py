@@ -16,7 +16,13 @@ from replication.log.core.applied_by_all import (
     remote_writers,
 )
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.repair.core.rejoin_decisions import Answer, Fate, Known, ReturnedValue, judge
+from replication.repair.core.rejoin_decisions import (
+    MemberReport,
+    MemberReports,
+    RejoinAction,
+    ReturnedValue,
+    choose_action,
+)
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, winner
 
@@ -236,7 +242,7 @@ def test_writer_owned_by_no_member_is_remote():
 
 answers = st.sampled_from(
     [
-        Answer(has_row=row, has_version=version, was_applied=applied)
+        MemberReport(has_row=row, has_version=version, was_applied=applied)
         for row, version, applied in (
             (True, True, True),
             (False, True, True),
@@ -259,11 +265,11 @@ unheard = st.builds(
 
 @given(answers, st.lists(answers, max_size=2), unheard)
 def test_unknown_or_replaced_version_is_not_rewritten_on_rejoin(first, rest, value):
-    known = Known(first, tuple(rest))
-    fate = judge(known, value)
+    known = MemberReports(first, tuple(rest))
+    fate = choose_action(known, value)
     if not known.any("has_version"):
-        assert fate == Fate.SET_ASIDE
+        assert fate == RejoinAction.SET_ASIDE
     elif first.was_replaced:
-        assert fate == Fate.DROP
-    if fate == Fate.WRITE_AGAIN:
+        assert fate == RejoinAction.DROP
+    if fate == RejoinAction.WRITE_AGAIN:
         assert value.is_winner and not known.any("was_replaced")

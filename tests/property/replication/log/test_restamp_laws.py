@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, latest, newer_than
+from rs3gw.storage.core.siblings import Sibling, Stamp, concurrent_winner, join, key_context, latest
 
 WRITER = 9
 
@@ -37,13 +37,13 @@ changes = st.builds(
 def test_no_newer_version_is_reported_exactly_when_change_is_visible(state, change):
     arrived = join(state, change).siblings
     is_seen = latest(arrived) == change
-    assert (newer_than(arrived, change) is None) == is_seen
+    assert (concurrent_winner(arrived, change) is None) == is_seen
 
 
 @settings(max_examples=300)
 @given(states(), states(), changes)
 def test_change_restamped_above_all_reports_is_visible_everywhere(here, there, change):
-    reports = [newer_than(join(s, change).siblings, change) for s in (here, there)]
+    reports = [concurrent_winner(join(s, change).siblings, change) for s in (here, there)]
     found = [report for report in reports if report is not None]
     hlc = max([change.stamp.hlc, *(report.hlc for report in found)]) + 1
     seen = VectorClock().with_dot(WRITER, 1)
@@ -53,11 +53,11 @@ def test_change_restamped_above_all_reports_is_visible_everywhere(here, there, c
     for state in (here, there):
         arrived = join(join(state, change).siblings, again).siblings
         assert latest(arrived) == again
-        assert newer_than(arrived, again) is None
+        assert concurrent_winner(arrived, again) is None
 
 
 @given(states(), changes)
 def test_causal_overwrite_is_not_reported_as_newer(state, change):
     arrived = join(state, change).siblings
     over = Sibling(Stamp(1, 100, 0), key_context(arrived))
-    assert newer_than(join(arrived, over).siblings, change) is None
+    assert concurrent_winner(join(arrived, over).siblings, change) is None

@@ -6,8 +6,8 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.placing import HERE, decided_hlc, is_away, placed
-from rs3gw.storage.core.siblings import in_conflict, key_context, latest, winner
+from rs3gw.storage.core.placing import HERE, decided_hlc, encode_placing, is_removed
+from rs3gw.storage.core.siblings import conflicting_values, key_context, latest, winner
 from tests.property.replication.key_histories import histories, joined
 
 
@@ -25,7 +25,7 @@ def stories(draw):
         write = writes[index % len(writes)]
         if write.is_tombstone:
             continue
-        number = placed(hlc, is_here=is_here)
+        number = encode_placing(hlc, is_here=is_here)
         if is_here:
             told.append(replace(write, placing=max(number, HERE)))
         else:
@@ -57,11 +57,11 @@ def test_removal_and_restore_preserve_stamps_and_context(story):
 def test_removed_copy_does_not_hide_concurrent_writes(story):
     _, told = story
     state = joined(told)
-    present = [s for s in state if not s.is_away]
+    present = [s for s in state if not s.is_removed]
     if present:
         assert winner(state) == winner(present)
         assert latest(state) == latest(present)
-        assert in_conflict(state) == in_conflict(present)
+        assert conflicting_values(state) == conflicting_values(present)
     else:
         assert latest(state).is_delete()
 
@@ -70,15 +70,15 @@ def test_removed_copy_does_not_hide_concurrent_writes(story):
 def test_later_restore_brings_back_same_version(story):
     writes, told = story
     for sibling in joined(told):
-        if sibling.is_away:
+        if sibling.is_removed:
             written = next(w for w in writes if w.stamp == sibling.stamp)
-            back = replace(written, placing=placed(9, is_here=True))
+            back = replace(written, placing=encode_placing(9, is_here=True))
             assert back in joined([*told, back])
             assert back in joined([back, *told])
 
 
 @given(st.integers(0, 2**58), st.booleans())
 def test_placement_decision_round_trips_through_its_number(hlc, is_here):
-    number = placed(hlc, is_here=is_here)
-    assert (decided_hlc(number), is_away(number)) == (hlc, not is_here)
+    number = encode_placing(hlc, is_here=is_here)
+    assert (decided_hlc(number), is_removed(number)) == (hlc, not is_here)
     assert number < 2**63

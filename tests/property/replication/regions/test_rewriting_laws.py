@@ -26,7 +26,7 @@ from replication.regions.transforms.core.event_rewriting import (
     withdrawal_event,
 )
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.placing import is_away
+from rs3gw.storage.core.placing import is_removed
 
 HERE, THERE = "us-east-1", "eu-west-1"
 bucket_names = st.sampled_from(["photos", "copies", "other"])
@@ -135,7 +135,7 @@ def test_copy_is_removed_and_restored_as_same_version(version, hides, decided):
     assert away.kind != EventKind.PUT_OBJECT
     assert again.kind == EventKind.PUT_OBJECT
     assert object_properties(away) == object_properties(sent)
-    assert is_away(away.payload["placed"])
+    assert is_removed(away.payload["placed"])
     assert away.payload["placed"] < again.payload["placed"]
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from replication.core.events import ReplicationEvent
 from replication.log.entries import entry_from_event, event_bodies, event_from_entry
-from rs3gw.storage.core.encrypted_bodies import sealed_size
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.models import Bucket
 
@@ -53,12 +53,12 @@ def test_encrypted_entry_round_trips_through_event(encryption, parts):
 @pytest.mark.parametrize("size_bytes", [0, 1, 65_536, 65_537, 100_000])
 def test_body_is_requested_with_its_stored_size(size_bytes):
     assert event_bodies(sent(entry_of(SSE_S3, size_bytes=size_bytes))) == [
-        ("a" * 64, sealed_size(size_bytes))
+        ("a" * 64, encrypted_size(size_bytes))
     ]
     assert event_bodies(sent(entry_of({}, size_bytes=size_bytes))) == [("a" * 64, size_bytes)]
 
 
 def test_parts_are_requested_with_their_stored_sizes():
-    expected = [(part.sha256, sealed_size(part.size_bytes)) for part in PARTS]
+    expected = [(part.sha256, encrypted_size(part.size_bytes)) for part in PARTS]
     assert event_bodies(sent(entry_of(SSE_C, PARTS))) == expected
     assert list(entry_of(SSE_C, PARTS).bodies()) == expected

@@ -1,6 +1,6 @@
 """When a node knows that it lags, and so must not report a key as missing on its own."""
 
-from replication.repair.core.missing_changes import MOMENT_SECONDS, START_SECONDS_MAX, Shortfall
+from replication.repair.core.missing_changes import GRACE_SECONDS, START_SECONDS_MAX, LagTracker
 
 PEERS = ("east-2", "east-3")
 LATER = 100.0
@@ -8,14 +8,14 @@ LATER = 100.0
 
 def up_to_date_node():
     """Return the mind of a node that has heard its peers and lacks nothing."""
-    found = Shortfall(0.0)
+    found = LagTracker(0.0)
     for peer in PEERS:
         found.record(peer, {7: 5}, {7: 5}, 1.0)
     return found
 
 
 def test_starting_node_counts_as_behind_until_all_peers_report():
-    mind = Shortfall(0.0)
+    mind = LagTracker(0.0)
     assert mind.is_behind(PEERS, 1.0)
     mind.record("east-2", {}, {}, 1.0)
     assert mind.is_behind(PEERS, 1.0)
@@ -24,18 +24,18 @@ def test_starting_node_counts_as_behind_until_all_peers_report():
 
 
 def test_startup_wait_for_unresponsive_peer_is_bounded():
-    mind = Shortfall(0.0)
+    mind = LagTracker(0.0)
     assert not mind.is_behind(PEERS, START_SECONDS_MAX)
-    assert not Shortfall(0.0).is_behind((), 0.0)
+    assert not LagTracker(0.0).is_behind((), 0.0)
 
 
 def test_missing_change_counts_as_lag_only_after_grace_period():
     mind = up_to_date_node()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
     assert not mind.is_behind(PEERS, LATER)
-    assert mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
-    mind.settle({7: 6})
-    assert not mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
+    assert mind.is_behind(PEERS, LATER + GRACE_SECONDS)
+    mind.discard_arrived({7: 6})
+    assert not mind.is_behind(PEERS, LATER + GRACE_SECONDS)
 
 
 def test_briefly_trailing_a_busy_writer_is_not_lag():
@@ -48,8 +48,8 @@ def test_briefly_trailing_a_busy_writer_is_not_lag():
 def test_new_gap_does_not_reset_lag_timer():
     mind = up_to_date_node()
     mind.record("east-2", {7: 6}, {7: 5}, LATER)
-    mind.record("east-3", {7: 90}, {7: 5}, LATER + MOMENT_SECONDS)
-    assert mind.is_behind(PEERS, LATER + MOMENT_SECONDS)
+    mind.record("east-3", {7: 90}, {7: 5}, LATER + GRACE_SECONDS)
+    assert mind.is_behind(PEERS, LATER + GRACE_SECONDS)
 
 
 def test_report_from_lagging_peer_does_not_mark_node_behind():

@@ -163,6 +163,6 @@ def test_response_resets_backoff_and_smooths_latency():
     ill = PeerHealth().after_failure(NOW).after_failure(NOW)
     assert ill.is_backing_off(NOW + 1.9)
     assert not ill.is_backing_off(NOW + 2.1)
-    well = ill.after_answer(0.1).after_answer(0.2)
+    well = ill.after_response(0.1).after_response(0.2)
     assert not well.is_backing_off(NOW)
     assert well.latency_seconds == pytest.approx(0.13)

@@ -324,7 +324,7 @@ def test_verify_reports_delete_unknown_to_source(regions, photos, compare):
     deliver(WEST)
     assert compare().differing == 0
     # The tables of conflicts are not kept by region.
-    conflicts.drop(list(ConflictRecord.objects.all()))
+    conflicts.delete_records(list(ConflictRecord.objects.all()))
 
 
 def policy(*statements):

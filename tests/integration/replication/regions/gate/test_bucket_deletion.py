@@ -16,7 +16,7 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import ReplicationEventRecord, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
-from rs3gw.storage.core.siblings import in_conflict
+from rs3gw.storage.core.siblings import conflicting_values
 from rs3gw.storage.models import Bucket, InlineBody, ObjectState, ObjectVersion
 from rs3gw.storage.rows import read_siblings
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
@@ -101,7 +101,7 @@ def test_recreated_source_bucket_reuses_existing_copies(regions, west, photos, f
     with regions.at(WEST):
         assert texts("photos") == {"a": "new a", "b": "old b"}
         copy = Bucket.objects.get(name="photos", state="live")
-        assert in_conflict(read_siblings(copy.pk, "a")) == ()
+        assert conflicting_values(read_siblings(copy.pk, "a")) == ()
     object_writes.delete_object(bucket=again, key="a")
     deliver(WEST)
     with regions.at(WEST):

@@ -221,7 +221,7 @@ def test_refused_changes_are_trimmed_from_log_and_backfilled_later(
     work()
 
     log_and_tombstone_cleanup.trim_log(before=clock.utcnow() + timedelta(seconds=1))
-    log_and_tombstone_cleanup.forget_tombstones()
+    log_and_tombstone_cleanup.purge_tombstones()
 
     assert member_progress.local_trimmed_frontiers() == selectors.frontiers()
     assert not ObjectVersion.objects.filter(bucket=photos).exists()

@@ -39,12 +39,12 @@ class Region:
         for node_id in node_ids:
             self.members[f"{node_id}:9001"] = Member(node_id)
             create_row(node_id)
-        selectors.forget()
+        selectors.invalidate_cache()
         return [self.members[f"{node_id}:9001"] for node_id in node_ids]
 
     def change(self, node_id, **fields):
         Node.objects.filter(node_id=node_id).update(**fields)
-        selectors.forget()
+        selectors.invalidate_cache()
 
     def _member(self, client):
         member = self.members[client.address]

@@ -15,7 +15,7 @@ from replication.log import bodies, body_holders
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
 from replication.repair.healing import body_health, healing_jobs, scrub
-from replication.repair.peer_views import holding_of
+from replication.repair.peer_views import body_inventory
 from rs3gw.common import clock
 from rs3gw.storage import blobs, body_upkeep, file_sums, rows
 from rs3gw.storage.errors import BodyLost, BodyMissing
@@ -168,8 +168,8 @@ def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
     job = healing_jobs.start_scrub("test")
     HealingJob.objects.update(cursor=f"file:{names[1]}")
     seen = []
-    read_file = body_upkeep.read_file
-    monkeypatch.setattr(body_upkeep, "read_file", lambda sha: seen.append(sha) or read_file(sha))
+    read_file = body_upkeep.verify_file
+    monkeypatch.setattr(body_upkeep, "verify_file", lambda sha: seen.append(sha) or read_file(sha))
     run_turn(job)
     assert seen == names[2:]
 
@@ -177,7 +177,7 @@ def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
 def test_file_replaced_during_scrub_is_not_quarantined(region, put):
     sha256, data, _ = put("a")
     corrupt_file(sha256, flip)
-    reading = body_upkeep.read_file(sha256)
+    reading = body_upkeep.verify_file(sha256)
     assert reading.problem
     blobs.stage([data]).install()
     assert not scrub.quarantine(sha256, reading)
@@ -225,10 +225,10 @@ def test_node_confirms_only_bodies_it_will_retain(region, put, bucket):
     object_writes.delete_object(bucket=bucket, key="unnamed")
     DropMark.objects.create(sha256=going, marked_at=clock.utcnow())
     size = len(data)
-    answer = holding_of(dict.fromkeys((kept, going, gone, unnamed), size))
+    answer = body_inventory(dict.fromkeys((kept, going, gone, unnamed), size))
     assert answer["held"] == [kept]
     assert set(answer["present"]) == {kept, going, unnamed}
-    assert holding_of({kept: size + 1}) == {"held": [], "present": []}
+    assert body_inventory({kept: size + 1}) == {"held": [], "present": []}
 
 
 def test_console_shows_and_controls_healing_jobs(region, put, client):

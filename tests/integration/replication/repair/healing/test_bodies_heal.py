@@ -186,7 +186,7 @@ def test_leaving_node_transfers_its_bodies_first(region, put):
     written = [put(f"{number}") for number in range(5)]
     region.change("node-1", state="leaving")
     seen = []
-    leave_handover.copy_out(Progress(seen))
+    leave_handover.drain_and_wait(Progress(seen))
     for sha256, data, _ in written:
         assert sum(member.bodies.get(sha256) == data for member in others) == 2
     assert seen[-1] == (5, 5)
@@ -201,9 +201,9 @@ def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypa
     other.is_down = True
     region.change("node-1", state="leaving")
     with pytest.raises(ControlError, match=r"0 of 1 are done.*leave again"):
-        leave_handover.copy_out(Progress([]))
+        leave_handover.drain_and_wait(Progress([]))
     other.is_down = False
-    leave_handover.copy_out(Progress([]))
+    leave_handover.drain_and_wait(Progress([]))
     assert other.bodies[sha256] == data
 
 
@@ -216,7 +216,7 @@ def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
     for node_id in ("node-2", "node-3"):
         region.change(node_id, liveness="suspect")
     with pytest.raises(ControlError, match=r"on 0 of the 2 nodes"):
-        leave_handover.copy_out(Progress([]))
+        leave_handover.drain_and_wait(Progress([]))
 
 
 def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
@@ -225,7 +225,7 @@ def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
     region.change("node-1", state="leaving")
     first = next(m for m in others if m.node_id == body_holders.holder_ids(sha256)[0])
     region.change(first.node_id, liveness="suspect")
-    leave_handover.copy_out(Progress([]))
+    leave_handover.drain_and_wait(Progress([]))
     assert {m.node_id for m in others if sha256 in m.bodies} == {
         m.node_id for m in others if m is not first
     }
@@ -295,7 +295,7 @@ def test_healing_starts_automatically_and_on_membership_change(region, put, sett
         healing_jobs.heal_round()
     reasons = [job.reason for job in HealingJob.objects.order_by("id")]
     assert reasons[1:] == ["the nodes that store objects have changed"]
-    assert body_checks.verdict_of(blobs.EMPTY_SHA256, 0) == BodyAction.KEEP
+    assert body_checks.required_action(blobs.EMPTY_SHA256, 0) == BodyAction.KEEP
 
 
 def test_heal_round_returns_whether_to_continue_immediately(region, put):
@@ -319,7 +319,7 @@ def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
         lose(sha256)
     commits, commit = [], transfers.commit.run
     monkeypatch.setattr(transfers.commit, "run", lambda change: commits.append(1) or commit(change))
-    monkeypatch.setattr(transfers, "LOOK_SECONDS", 60.0)
+    monkeypatch.setattr(transfers, "POLL_SECONDS", 60.0)
     assert run().moved_bodies == 20
     # One notes what is missing, and one what came of it.
     assert len(commits) == 2
