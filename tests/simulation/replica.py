@@ -83,14 +83,14 @@ class Rules:
     add_applied: Callable = AppliedRanges.add
     settle: Callable = classify_results
     acks_needed: Callable = acks_needed
-    awaited: Callable = awaited
+    awaited: Callable = pending_sources
     delete_context: Callable = delete_context
     is_settled: Callable = CommonProgress.is_settled
     forgettable: Callable = collectable_siblings
     counts: Callable = everyone_counts
     trims: Callable = everyone_has
     passed: Callable = min
-    choose_action: Callable = judge
+    judge: Callable = choose_action
     reviews: bool = True
     refuses: bool = True
     keeps_actor: bool = False
