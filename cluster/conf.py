@@ -125,7 +125,7 @@ def metadata() -> Mapping[str, str]:
 
 
 class _SigningKeys:
-    """The secrets that members sign with, as this process last read them."""
+    """The signing secrets, as cached in this process."""
 
     def __init__(self) -> None:
         self.forget()

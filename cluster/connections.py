@@ -1,4 +1,4 @@
-"""Connections to other nodes: TLS as configured, and kept while idle.
+"""Connections to other nodes: TLS as configured, pooled while idle.
 
 Within a region, RS3GW_CLUSTER_TLS decides. With `optional`, a node that does not speak TLS yet is
 called without it for a minute. Connections to other regions use TLS if their address begins with
@@ -45,7 +45,7 @@ class _Pool:
         return None
 
     def put(self, address: str, connection: http.client.HTTPConnection) -> None:
-        """Keep a connection whose last answer was read to its end."""
+        """Return a connection to the pool after its response was fully read."""
         if isinstance(connection, TlsConnection):
             connection.keep_session()
         with self._lock:
@@ -145,7 +145,7 @@ def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.cl
 def _connect_tls_to_member(
     address: str, host: str, port: int, timeout_seconds: float
 ) -> TlsConnection | None:
-    """Return a TLS connection to a member, None if this one goes without TLS."""
+    """Return a TLS connection to a member, None if it is called without TLS."""
     mode = certificates.mode()
     has_failed_lately = clock.monotonic() < _plain_until.get(address, 0.0)
     if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and has_failed_lately):
@@ -170,9 +170,9 @@ def fall_back_to_plain(address: str, error: ssl.SSLError) -> None:
 
 
 def has_member_certificate(connection: http.client.HTTPConnection, node_id: str) -> bool:
-    """Return whether a connection leads to a member, and to `node_id` if given.
+    """Return whether the peer's certificate names a member, and `node_id` if given.
 
-    Without RS3GW_CLUSTER_TLS=require, nobody has to prove it.
+    Without RS3GW_CLUSTER_TLS=require, this is not checked.
     """
     if certificates.mode() is not TlsMode.REQUIRE:
         return True

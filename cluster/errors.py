@@ -4,7 +4,7 @@ from rs3gw.common.errors import Rs3gwError
 
 
 class PeerError(Rs3gwError):
-    """Another node did not do what it was asked."""
+    """A request to another node failed."""
 
     code = "PeerError"
     retryable = True
@@ -12,7 +12,7 @@ class PeerError(Rs3gwError):
 
 
 class PeerUnreachable(PeerError):
-    """Another node did not answer, or stopped in the middle of its answer."""
+    """Another node did not respond, or stopped in the middle of its response."""
 
     code = "PeerUnreachable"
     default_message = "The other node does not answer."
@@ -23,15 +23,15 @@ class PeerTimeout(PeerUnreachable):
 
 
 class BrokenAnswer(PeerError):
-    """The answer of another node does not have the format that the endpoint declares."""
+    """The response of another node does not have the format that the endpoint declares."""
 
 
 class PeerRefused(PeerError):
     """Another node answered with an error.
 
     Attributes:
-        body: First bytes of the answer.
-        retry_after_seconds: When to try again; 0 if the answer does not say.
+        body: First bytes of the response.
+        retry_after_seconds: When to try again; 0 if the response does not say.
     """
 
     code = "PeerRefused"
@@ -47,7 +47,7 @@ class PeerRefused(PeerError):
 
 
 class AuthorityError(Rs3gwError):
-    """The certificate authority cannot do what it was asked."""
+    """An operation of the certificate authority failed."""
 
     code = "AuthorityError"
     default_message = "The certificate authority cannot be used."

@@ -84,7 +84,7 @@ class NodeTransition(models.Model):
 
 
 class RemovedNode(models.Model):
-    """A node that was removed, with the writer id it had; kept for ever."""
+    """A node that was removed, with the writer id it had; kept forever."""
 
     node_id = models.CharField("node", max_length=63)
     actor = models.BigIntegerField("writer id")
@@ -137,7 +137,7 @@ class LeaveRun(models.Model):
 
 
 class SeedContact(models.Model):
-    """The node that answered at a seed address; it may advertise another address.
+    """The node that responded at a seed address; it may advertise another address.
 
     A seed that belongs to another cluster has a `problem` and no `node_id`.
     """

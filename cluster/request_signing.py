@@ -38,7 +38,7 @@ HEADERS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerRequest:
-    """What is signed of one request.
+    """The signed fields of a request.
 
     Attributes:
         method: Upper-case HTTP method.

@@ -48,7 +48,7 @@ _removed = prepared(RemovedNode.objects.all())
 
 @dataclass(frozen=True, kw_only=True)
 class Snapshot:
-    """The membership table at one moment, and what follows from it.
+    """The membership table at one moment, and values derived from it.
 
     Attributes:
         is_apart: This node is unconfirmed and its region has not accepted it. It then reads as if
@@ -76,7 +76,7 @@ class Snapshot:
 
     @property
     def own_removal(self) -> Removal | None:
-        """How this node was removed under its present writer id; None if it was not."""
+        """This node's removal record under its current writer id; None if there is none."""
         return self.removals.find(self.own.node_id, self.own.actor)
 
     @cached_property
@@ -131,7 +131,7 @@ class _Cache:
         version = self._version[0]
         snapshot = self._snapshot if version == self._read_version else None
         if snapshot is not None and snapshot.is_apart and confirmation.is_confirmed():
-            # No task may take this node for the only member.
+            # No task may mistake this node for the only member.
             snapshot = None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
             return snapshot
@@ -252,7 +252,7 @@ def has_vote() -> bool:
 
 
 def own_removal() -> Removal | None:
-    """Return how this node was removed under its present writer id; None if it was not."""
+    """Return this node's removal record under its current writer id, or None."""
     return snapshot().own_removal
 
 
@@ -322,7 +322,7 @@ def removal_of(row: RemovedNode) -> Removal:
 def own_attributes(
     lifecycle: Lifecycle, *, is_member: bool, labels: Mapping[str, str] | None = None
 ) -> NodeAttributes:
-    """Return what this node reports of itself.
+    """Return this node's self-reported attributes.
 
     `labels` are added to its configured metadata, such as that it is stopping.
     """

@@ -2,7 +2,7 @@
 
 Other code sends requests through `cluster.rpc`, and uses only the streams from here.
 
-If the peer has closed a kept connection, the request is sent again over a new one. That is safe,
+If the peer has closed a pooled connection, the request is sent again over a new one. That is safe,
 because all requests between nodes are idempotent. Time, response size and the number of idle
 connections are limited.
 """
@@ -55,7 +55,7 @@ _STALE = (
     ssl.SSLZeroReturnError,
 )
 
-# The protocol versions in the latest answer from each address.
+# The protocol versions in the latest response from each address.
 protocol_versions: dict[str, str] = process_state.resettable({})
 # Called with the body when a member answers 421: this node may have been removed.
 refused_as_removed: Slot[[bytes], None] = Slot()
@@ -69,7 +69,7 @@ class PeerResponse:
 
 
 class PeerStream:
-    """An answer whose body is read in pieces, once."""
+    """A response whose body is read in pieces, once."""
 
     def __init__(self, address: str, response: http.client.HTTPResponse) -> None:
         self.status = response.status
@@ -114,7 +114,7 @@ class PeerClient:
         name: The node id if it is known, else the address.
         scope: Signing scope; by default this cluster.
         secret: Secret of that scope.
-        node_id: The member that must answer there; "" for any.
+        node_id: The member that must respond there; "" for any.
         is_harmless: Its requests change nothing there, so an unconfirmed node may send them.
     """
 
@@ -144,10 +144,10 @@ class PeerClient:
         timeout_seconds: float = REQUEST_TIMEOUT_SECONDS,
         on_sent: Callable[[], None] | None = None,
     ) -> PeerResponse:
-        """Send one request and return its whole answer.
+        """Send one request and return its whole response.
 
         `timeout_seconds` is the longest silence of the peer. `on_sent` is called after the
-        request was sent, before waiting for the answer; again if it is sent again. Raises
+        request was sent, before waiting for the response; again if it is sent again. Raises
         `PeerUnreachable`, or `PeerRefused` for a status of 400 or more.
         """
         call = _Call(
@@ -237,7 +237,7 @@ class PeerClient:
             raise PeerUnreachable(confirmation.NOTHING_SENT)
 
     def _exchange(self, call: _Call) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
-        """Send a request over a kept connection, or over a new one if that is stale."""
+        """Send a request over a pooled connection, or over a new one if that is stale."""
         self._require_confirmed(call.path)
         idle = pool.take(self.address)
         if idle is not None:

@@ -14,7 +14,7 @@ NAMES_CHARS_MAX = 250
 
 @dataclass(frozen=True, slots=True)
 class PendingSources:
-    """A joining node waits for `count` of these nodes."""
+    """A joining node must copy from `count` of these nodes."""
 
     count: int
     nodes: tuple[str, ...]

@@ -22,7 +22,7 @@ class StartupStep(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StartupState:
-    """The input of the decision.
+    """The inputs of `next_step`.
 
     Attributes:
         is_member: Whether it has been active with this data directory before.

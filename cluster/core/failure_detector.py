@@ -1,6 +1,6 @@
 """Decides from silence whether a peer is alive, suspect or failed.
 
-A peer is suspect after two heartbeat intervals without an answer, and failed after the timeout. If
+A peer is suspect after two heartbeat intervals without a response, and failed after the timeout. If
 another member can reach it, it is at most suspect (SWIM, Das et al. 2002). If this process itself
 was suspended, all deadlines move by that time (Lifeguard, Dadgar et al. 2018).
 """
@@ -17,7 +17,7 @@ INDIRECT_ACK_INTERVALS = 1.5
 
 @dataclass(slots=True, kw_only=True)
 class FailureDetector:
-    """Verdicts about the peers of one node; `now` is in monotonic seconds."""
+    """Tracks the liveness of one node's peers; `now` is in monotonic seconds."""
 
     heartbeat_interval_seconds: float
     heartbeat_timeout_seconds: float
@@ -30,15 +30,15 @@ class FailureDetector:
         self._last_contact[node_id] = max(now, self._last_contact.get(node_id, now))
 
     def expect(self, node_id: str, now: float) -> None:
-        """Watch a new peer as if it had just been heard."""
+        """Start to track a new peer as if it had just responded."""
         self._last_contact.setdefault(node_id, now)
 
     def record_indirect_ack(self, node_id: str, now: float) -> None:
-        """Note that another member reached a peer."""
+        """Record that another member reached a peer."""
         self._vouched_at[node_id] = now
 
     def is_silent(self, node_id: str, now: float) -> bool:
-        """Return whether others should be asked about a silent peer."""
+        """Return whether a peer is silent long enough to probe it indirectly."""
         silence = now - self._last_contact.get(node_id, now)
         return silence >= SUSPECT_AFTER_INTERVALS * self.heartbeat_interval_seconds
 
@@ -53,7 +53,7 @@ class FailureDetector:
     def tick(self, now: float) -> float:
         """Return the seconds for which this process was suspended since the last tick.
 
-        Call it before anything that was heard in the meantime is noted.
+        Call it before recording contacts made in the meantime.
         """
         late = 0.0
         if self._ticked_at is not None:

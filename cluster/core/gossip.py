@@ -1,6 +1,6 @@
 """Messages of a gossip round, and the choice of peers. Nothing here sends them.
 
-Nodes first compare digests: while two tables are equal, a round is one short request and answer.
+Nodes first compare digests: while two tables are equal, a round is one short request and response.
 """
 
 import random
@@ -48,7 +48,7 @@ class GossipMessage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GossipReply:
-    """The answer. `records` is the whole table if the digests differ, else empty."""
+    """The response. `records` is the whole table if the digests differ, else empty."""
 
     node_id: str
     incarnation: int
@@ -95,7 +95,7 @@ def build_reply(own_id: str, table: Membership, message: GossipMessage) -> Gossi
 
 
 def build_follow_up(own_id: str, table: Membership, reply: GossipReply) -> GossipMessage | None:
-    """Return what the answering node still lacks, None for nothing."""
+    """Return the records that the responding node still lacks; None if there are none."""
     if reply.digest == table.digest():
         return None
     lacking = table.newer_than(Membership(reply.records))

@@ -45,10 +45,10 @@ _RANKS = {status: rank for rank, status in enumerate(Status)}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeAttributes:
-    """What a node reports of itself.
+    """A node's self-reported attributes.
 
     Attributes:
-        is_member: Whether it has been active with its present data directory.
+        is_member: Whether it has been active with its current data directory.
         actor: Writer id of its data directory.
     """
 
@@ -76,13 +76,13 @@ class NodeAttributes:
         }
 
     def text(self) -> str:
-        """Return the facts as text that is equal for equal facts."""
+        """Return the attributes as canonical text."""
         return json.dumps(self.to_json(), sort_keys=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberRecord:
-    """What is reported of a node at one of its incarnations."""
+    """The reported state of a node at one incarnation."""
 
     node_id: str
     incarnation: int
@@ -230,7 +230,7 @@ def record_from_json(data: object) -> MemberRecord:
 
 
 def parse_text_field(data: Mapping[str, object], name: str) -> str:
-    """Return a text of a message; "" if it is absent."""
+    """Return a string field of a message; "" if it is absent."""
     value = data.get(name, "")
     if not isinstance(value, str) or len(value) > TEXT_CHARS_MAX:
         raise MalformedMessage(f"{name} must be text of at most {TEXT_CHARS_MAX} characters.")
@@ -238,7 +238,7 @@ def parse_text_field(data: Mapping[str, object], name: str) -> str:
 
 
 def parse_int_field(data: Mapping[str, object], name: str, maximum: int) -> int:
-    """Return a whole number of a message in [0, maximum]; 0 if it is absent."""
+    """Return an integer field in [0, maximum]; 0 if it is absent."""
     value = data.get(name, 0)
     if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= maximum:
         raise MalformedMessage(f"{name} must be a whole number from 0 to {maximum}.")

@@ -1,7 +1,7 @@
 """States of a node.
 
-`Lifecycle` is what a node reports of itself, `Liveness` whether this node hears it. `NodeState`
-combines both for display: a node that is not heard is FAILED, whatever it reported last.
+`Lifecycle` is what a node reports of itself, `Liveness` what this node observes. `NodeState`
+combines both for display: a node that is unreachable is FAILED, whatever it reported last.
 """
 
 from collections.abc import Iterable, Mapping
@@ -85,7 +85,7 @@ class NodeInfo:
     """A node as this node knows it now.
 
     Attributes:
-        last_seen: When this node last heard from it.
+        last_seen: When this node last had contact with it.
         metadata: Labels; `zone` is its failure domain.
         actor: Writer id of its data directory; another one means another disk.
         incarnation: Counter that it raises with every change of its own record.

@@ -1,4 +1,4 @@
-"""Single-decree Paxos: members agree on one value for ever (Lamport, "Paxos Made Simple", 2001).
+"""Single-decree Paxos: members agree on one value forever (Lamport, "Paxos Made Simple", 2001).
 
 A proposer asks a majority to promise its ballot. It takes over the value of the highest ballot that
 any of them has accepted, and only then asks them to accept. Once a majority has accepted a value,

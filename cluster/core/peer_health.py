@@ -1,4 +1,4 @@
-"""Describes how well a peer answers, and decides which member to ask for a body first."""
+"""Describes how well a peer responds, and decides which member to ask for a body first."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -10,10 +10,10 @@ BACK_OFF_SECONDS_MAX = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerHealth:
-    """How well a peer answers.
+    """How well a peer responds.
 
     Attributes:
-        latency_seconds: Smoothed time to the first bytes of its answers; 0 before the first.
+        latency_seconds: Smoothed time to the first bytes of its responses; 0 before the first.
         failures: Number of failures in a row.
         failed_at: Monotonic seconds of the last one.
         timeout_seconds: The timeout that the last one exceeded; infinite if it was no timeout.
@@ -25,7 +25,7 @@ class PeerHealth:
     timeout_seconds: float = math.inf
 
     def after_response(self, latency_seconds: float) -> "PeerHealth":
-        """Record an answer, even one that says that the member does not have the body."""
+        """Record a response, even one that says that the member does not have the body."""
         old = self.latency_seconds or latency_seconds
         smoothed = (1 - SMOOTHING_FACTOR) * old + SMOOTHING_FACTOR * latency_seconds
         return replace(self, latency_seconds=smoothed, failures=0)
@@ -54,7 +54,7 @@ def reading_order(
     known: Mapping[str, PeerHealth],
     now: float,
 ) -> list[str]:
-    """Return whom to ask for a body, in order.
+    """Return the members to read a body from, in order.
 
     Members that have just failed come last. Of the others, those that placement chose come first,
     and quick ones before slow ones. Latencies within a factor of two count as equal, so that the

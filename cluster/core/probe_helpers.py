@@ -1,4 +1,4 @@
-"""Chooses helpers that test a silent peer, and how long an unstable peer is held back."""
+"""Chooses peers for indirect probes, and the penalty of a flapping peer."""
 
 import random
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ def recent_failures(failures: Sequence[datetime], now: datetime) -> list[datetim
 
 
 def flap_penalty_end(failures: Sequence[datetime], now: datetime, *, limit: int) -> datetime | None:
-    """Return until when an unstable peer is not used although it answers again.
+    """Return until when a flapping peer stays unused although it responds again.
 
     The time doubles with each failure from the `limit`-th on within `FLAP_WINDOW`. Below that there
     is none, so a restart costs a node nothing. A limit of 0 disables it.

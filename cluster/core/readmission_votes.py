@@ -12,7 +12,7 @@ from cluster.core.membership import MemberRecord, Status
 
 class Verdict(StrEnum):
     ACCEPTED = "accepted"
-    # The members have heard the original recently; it may only be out of this node's reach.
+    # The members had recent contact with the original; it may only be out of this node's reach.
     WAITING = "waiting"
     ORIGINAL_RUNS = "original runs"
     NO_ANSWER = "no answer"
@@ -20,7 +20,7 @@ class Verdict(StrEnum):
 
 
 class Occupant(StrEnum):
-    """The node that answers at an address of the original."""
+    """The node that responds at an address of the original."""
 
     NONE = "none"
     THIS_NODE = "this node"
@@ -33,7 +33,7 @@ def readmission_verdict(
     """Return the verdict.
 
     Args:
-        records: What each confirmed member that answered has under this node's name.
+        records: What each confirmed member that responded has under this node's name.
         occupants: The node at each address that the original had.
     """
     if Occupant.ORIGINAL in occupants.values():

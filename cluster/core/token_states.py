@@ -84,7 +84,7 @@ class JoinToken:
         return _RANKS[self.state], json.dumps(self.to_json(), sort_keys=True)
 
     def is_expired(self, now_ms: int) -> bool:
-        """Return whether its time was over before a node joined with it."""
+        """Return whether it expired before a node joined with it."""
         return self.state in UNDECIDED and now_ms >= self.expires_at_ms
 
     def step(self, state: TokenState, *, by: str, now_ms: int) -> "JoinToken":

@@ -147,7 +147,7 @@ def error_response(status: int, error: Rs3gwError) -> JsonResponse:
 
 
 def _sender_removal(peer: PeerRequest) -> Removal | None:
-    """Return how the sender was removed, None if it was not."""
+    """Return the sender's removal record; None if it was not removed."""
     if peer.scope != conf.cluster_id() or not conf.is_enabled():
         return None
     snapshot = selectors.snapshot()

@@ -62,7 +62,7 @@ class TooManyRequests(Rs3gwError):
 
 @csrf_exempt
 def introduce(request: HttpRequest) -> HttpResponseBase:
-    """Let in a node that proves a join token, or tell it to wait."""
+    """Admit a node that proves a join token, or respond that it must wait."""
     # The limit comes first, so that no other work is done for a caller who exceeds it.
     with _rate_limiter_lock:
         is_allowed = _rate_limiter.take(str(request.META.get("REMOTE_ADDR", "")), clock.monotonic())

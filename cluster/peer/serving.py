@@ -1,6 +1,6 @@
 """Turns functions into the views of declared endpoints.
 
-A function gets the caller and the decoded request, and returns the answer. Signatures, methods,
+A function gets the caller and the decoded request, and returns the response. Signatures, methods,
 malformed requests and encoding are handled here.
 """
 
@@ -57,7 +57,7 @@ class Caller:
 
 @dataclass(frozen=True, slots=True)
 class Handler(Generic[Request, Answer]):
-    """A function and the endpoint that it answers."""
+    """A function and the endpoint that it responds."""
 
     endpoint: Endpoint[Request, Answer]
     function: Callable[[Caller, Request], Answer]

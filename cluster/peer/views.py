@@ -1,6 +1,6 @@
-"""What other nodes ask about the membership: heartbeats, gossip, probes, joins and leaves.
+"""Membership endpoints for other nodes: heartbeats, gossip, probes, joins and leaves.
 
-If both tables are equal, which is the usual case, the answer needs no database.
+If both tables are equal, which is the usual case, the response needs no database.
 """
 
 from django.conf import settings
@@ -40,7 +40,7 @@ STATUSES: dict[type[Rs3gwError], int] = {ClusterConflict: 409}
 
 @serve(HEARTBEAT, STATUSES, malformed=MalformedMessage)
 def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
-    """Note that a peer is up; answer with this node's state and a digest of its table."""
+    """Record that a peer is up; respond with this node's state and a digest of its table."""
     require_enabled()
     sender = caller.node_id
     incarnation = parse_int_field(heartbeat, "incarnation", INCARNATION_MAX)
@@ -59,7 +59,7 @@ def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
 
 @serve(GOSSIP, STATUSES, malformed=MalformedMessage)
 def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
-    """Merge a peer's news, and answer with this node's table if they differ."""
+    """Merge a peer's updates, and respond with this node's table if they differ."""
     require_enabled()
     sender = caller.node_id
     # Do this first, so that this node does not refute a true report of its own removal.
@@ -81,7 +81,7 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
 
 @serve(JOIN, STATUSES, malformed=MalformedMessage)
 def receive_join(caller: Caller, record: MemberRecord) -> MemberTable:
-    """Add a node that introduces itself; answer with the whole table."""
+    """Add a joining node; respond with the whole table."""
     require_enabled()
     snapshot = selectors.read()
     if snapshot.own.lifecycle == Lifecycle.LEFT:
@@ -107,7 +107,7 @@ def _is_name_conflict(row: Node, record: MemberRecord) -> bool:
 
 @serve(PROBE, STATUSES, malformed=MalformedMessage)
 def receive_probe(caller: Caller, request: ProbeRequest) -> ProbeAnswer:
-    """Try to reach nodes that a peer does not hear; answer which of them respond."""
+    """Probe nodes that a peer cannot reach; return those that respond."""
     require_enabled()
     known = {node.node_id: node for node in selectors.peers() if node.node_id != caller.node_id}
     asked = [known[name] for name in request["nodes"][:PROBED_MAX] if name in known]
@@ -116,7 +116,7 @@ def receive_probe(caller: Caller, request: ProbeRequest) -> ProbeAnswer:
 
 @serve(LEAVE, STATUSES, malformed=MalformedMessage)
 def receive_leave(caller: Caller, record: MemberRecord) -> MemberTable:
-    """Note that a node is leaving or has left."""
+    """Record that a node is leaving or has left."""
     require_enabled()
     _require_own_record(caller.node_id, record)
     return _merge_record(record)
@@ -149,6 +149,6 @@ def ping(request: HttpRequest) -> HttpResponse:
     answer, mark = NodeIdentity(node_id=identity.load().node_id), confirmation.current_mark()
     if mark is None:
         return JsonResponse(answer)
-    # Senders must choose another endpoint, and members must not take the original for alive.
+    # Senders must choose another endpoint, and members must not consider the original alive.
     refusal = {"code": confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}
     return JsonResponse({**answer, "unconfirmed": mark.token, **refusal}, status=503)

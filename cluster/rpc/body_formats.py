@@ -1,4 +1,4 @@
-"""How requests and answers are written on the wire: JSON, a query string, text or bytes."""
+"""How requests and responses are written on the wire: JSON, a query string, text or bytes."""
 
 import json
 import re
@@ -15,7 +15,7 @@ from cluster.core.membership import MalformedMessage
 T = TypeVar("T")
 U = TypeVar("U")
 JSON_TYPE = "application/json"
-# What a parser raises when a peer sends something unexpected.
+# Errors that a parser raises on malformed input.
 PARSE_ERRORS = (
     MalformedMessage,
     ValueError,

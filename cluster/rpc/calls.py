@@ -1,11 +1,11 @@
 """Calls an endpoint of one peer, or of several at once.
 
-Every call ends in an answer of the declared type, or in one of three errors:
+Every call ends in a response of the declared type, or in one of three errors:
 
 - `PeerUnreachable`: no connection, or silence for the timeout. The peer is now failing; see
   `recent_failures`. It may still have carried out the request.
 - `PeerRefused`: a status of 400 or more. 404 also means that its release lacks the endpoint.
-- `BrokenAnswer`: the answer does not have the declared format.
+- `BrokenAnswer`: the response does not have the declared format.
 """
 
 import logging
@@ -34,7 +34,7 @@ _Encoded = tuple[str, bytes, str]
 
 @dataclass(frozen=True, slots=True)
 class PeerGroup:
-    """Nodes of which any may answer, such as a paired region. They share the timeout of a call.
+    """Nodes of which any may respond, such as a paired region. They share the timeout of a call.
 
     They are tried in order, those that are failing last.
 
@@ -78,7 +78,7 @@ def call(
     *,
     timeout_seconds: float | None = None,
 ) -> Answer:
-    """Send a request in this thread and return the answer; raises `PeerError`."""
+    """Send a request in this thread and return the response; raises `PeerError`."""
     timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
     return _call(peer, endpoint, endpoint.encode(request), timeout)
 
@@ -106,7 +106,7 @@ def call_many(
 ) -> Replies[Answer]:
     """Send a request to all peers at once; wait for all of them, but no longer than the timeout.
 
-    `until` ends the wait as soon as the answers so far are enough. If none are needed, nothing is
+    `until` ends the wait as soon as the responses so far are enough. If none are needed, nothing is
     sent.
     """
     if until is not None and until({}):
@@ -116,7 +116,7 @@ def call_many(
 
 
 class PendingCalls(Generic[Answer]):
-    """Calls that run in the background. They go on if nobody waits for them."""
+    """Calls that run in the background, whether or not a caller waits."""
 
     def __init__(self, names: Iterable[str], timeout_seconds: float) -> None:
         self._pending = set(names)
@@ -167,7 +167,7 @@ def start_calls(
     timeout_seconds: float | None = None,
     on_answer: Callable[[str, Answer], None] | None = None,
 ) -> PendingCalls[Answer]:
-    """Send each peer its own request without waiting. `on_answer` also gets late answers."""
+    """Send each peer its own request without waiting. `on_answer` also gets late responses."""
     timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
     by_name = {_name_of(peer): (peer, request) for peer, request in requests}
     pending: PendingCalls[Answer] = PendingCalls(by_name, timeout)

@@ -37,7 +37,7 @@ class Endpoint(Generic[Request, Answer]):
         return replace(self, path_argument=argument)
 
     def parsed_by(self, parse: Callable[[Answer], Parsed]) -> "Endpoint[Request, Parsed]":
-        """Return this endpoint for a caller that parses further; an error is a broken answer."""
+        """Return this endpoint for a caller that parses further; an error is a broken response."""
         untyped = cast("Endpoint[Request, Any]", self)
         return replace(untyped, answer=self.answer.converted(parse, _fail_if_served))
 

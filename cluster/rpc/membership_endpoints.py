@@ -38,7 +38,7 @@ class _Table(TypedDict):
     records: Any
 
 
-# The id of the answering node, and its membership table.
+# The id of the responding node, and its membership table.
 MemberTable = tuple[str, tuple[MemberRecord, ...]]
 _COMPACT = json_of(dict[str, Any], is_compact=True)
 _RECORD: Format[MemberRecord] = _COMPACT.converted(

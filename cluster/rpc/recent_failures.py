@@ -1,7 +1,7 @@
 """Remembers in this process whether the last request to each peer was answered, and how fast.
 
-A peer is failing from a request that it did not answer until its next answer. A refusal or a
-broken answer is an answer. Peers are named by their node id, or else by their address.
+A peer is failing from a request that it did not answer until its next response. A refusal or a
+broken response is a response. Peers are named by their node id, or else by their address.
 """
 
 import math

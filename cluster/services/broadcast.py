@@ -1,4 +1,4 @@
-"""Sends this node's news to all peers at once."""
+"""Broadcasts this node's updates to all peers."""
 
 from collections.abc import Iterable, Mapping
 from typing import TypeVar
@@ -46,7 +46,7 @@ def call_nodes(
     request: Request,
     timeout_seconds: float = TIMEOUT_SECONDS,
 ) -> dict[str, Answer]:
-    """Call whichever node is at each node's address; return the answers by node id."""
+    """Call whichever node is at each node's address; return the responses by node id."""
     node_ids = {node.address: node.node_id for node in nodes}
     clients = map(PeerClient, node_ids)
     answers = call_many(clients, endpoint, request, timeout_seconds=timeout_seconds).answers

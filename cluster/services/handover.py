@@ -46,7 +46,7 @@ def seal(plaintext: bytes, *, public_key: str, token_key: str) -> Sealed:
 
 
 def unseal(sealed: Sealed, *, private_key: str, token_key: str) -> bytes:
-    """Open what `seal` made.
+    """Decrypt the result of `seal`.
 
     Raises:
         SealError: It was not sealed for this node by somebody who knows the token's key.

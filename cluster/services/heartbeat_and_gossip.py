@@ -1,7 +1,7 @@
 """The worker's two ticks: heartbeats to all peers, and gossip with a few.
 
 A tick reads the table once. It writes only changes and, with each heartbeat, when peers were last
-heard. `now` is in monotonic seconds.
+seen. `now` is in monotonic seconds.
 """
 
 import json
@@ -76,7 +76,7 @@ def heartbeat_tick(now: float) -> None:
 
 
 def _probe_silent_peers(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
-    """Let other members try to reach silent peers before this node judges them."""
+    """Probe silent peers through other members before marking them as failed."""
     silent = [peer for peer in peers if memory.is_silent(peer.node_id, now)]
     if silent:
         interval = conf.cluster_config().heartbeat_interval.total_seconds()
@@ -88,7 +88,7 @@ def _probe_silent_peers(memory: WorkerMemory, peers: list[NodeInfo], now: float)
 def _handle_heartbeat_response(
     memory: WorkerMemory, peer: NodeInfo, answer: HeartbeatAnswer, before: Snapshot, now: float
 ) -> bool:
-    """Handle the answer to a heartbeat; return whether both nodes know each other's state."""
+    """Handle the response to a heartbeat; return whether both nodes know each other's state."""
     if answer["node_id"] != peer.node_id:
         logger.warning("%s answers as %s, not as %s", peer.address, answer["node_id"], peer.node_id)
         return False
@@ -101,7 +101,7 @@ def _handle_heartbeat_response(
 def _finish_membership_change(
     before: Snapshot, answers: Mapping[str, HeartbeatAnswer], seen: Sequence[NodeInfo]
 ) -> None:
-    """Stop counting former members, once a majority of them knows the present ones.
+    """Stop counting former members, once a majority of them knows the current ones.
 
     If nodes are gone, those that stay must first have every write that was confirmed with them.
     """
@@ -124,7 +124,7 @@ def _finish_membership_change(
 
 
 def _commit_electorate(electorate: Electorate) -> None:
-    """Count majorities over the present members only, unless they have changed since."""
+    """Count majorities over the current members only, unless they have changed since."""
     with transaction.atomic():
         rows = list(Node.objects.select_for_update())
         members = {row.node_id for row in rows if row.is_member and row.state != Lifecycle.LEFT}
@@ -136,7 +136,7 @@ def _commit_electorate(electorate: Electorate) -> None:
 
 
 def gossip_tick(now: float, rng: random.Random) -> None:
-    """Go on with joining, exchange news with a few peers, and judge the silent ones."""
+    """Continue joining, gossip with a few peers, and update the liveness of silent ones."""
     if not conf.is_enabled():
         return
     if not confirmation.is_confirmed():
@@ -207,7 +207,7 @@ def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: fl
 
 
 def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:
-    """Send peers the records that their answer showed to be missing."""
+    """Send peers the records that their response showed to be missing."""
     digest = selectors.snapshot().table.digest()
     if all(reply.digest == digest for reply in replies.values()):
         return

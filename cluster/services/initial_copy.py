@@ -1,4 +1,4 @@
-"""Copies what the members have into a node that joins.
+"""Copies the members' data into a joining node.
 
 One member may lack writes that the others confirmed. So the node copies from several, until it
 cannot lack a confirmed write. Meanwhile it shows which nodes it waits for.
@@ -28,7 +28,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     """Copy from members until no confirmed write can be missing; return whether that is so.
 
     `before` are members over which majorities were counted before this node was one of them. Raises
-    `PeerError` if a member stops answering; the next call continues with another one.
+    `PeerError` if a member stops responding; the next call continues with another one.
     """
     # Members that know this node's current state no longer count confirmations by its old disk, and
     # wait for the members that it counts. So a copy made after this announcement is complete.

@@ -93,7 +93,7 @@ def revoke(token_id: str, *, author: str) -> Row:
 
 
 def approve(token_id: str, *, author: str) -> Row:
-    """Let in the node that waits with a token."""
+    """Approve the node that waits with a token."""
     return _record_decision(_find_waiting(token_id), TokenState.APPROVED, author)
 
 

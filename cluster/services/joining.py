@@ -83,7 +83,7 @@ def start() -> NodeInfo:
 
 
 def announce_stop() -> None:
-    """Tell the other nodes that this process is about to stop, so that they do not rely on it."""
+    """Notify the other nodes that this process is about to stop, so that they avoid it."""
     row = member_table.own_row()
     if not conf.is_enabled() or row is None or row.state == Lifecycle.LEFT:
         return
@@ -189,7 +189,7 @@ def _contact_seeds(memory: WorkerMemory, snapshot: Snapshot) -> bool:
 
 
 def _merge_seed_response(address: str, table: MemberTable, *, is_seed: bool) -> bool:
-    """Handle the answer of a seed; return whether it is another node that is in the cluster."""
+    """Handle the response of a seed; return whether it is another node that is in the cluster."""
     node_id, records = table
     if is_seed:
         member_table.record_seed_contact(address, node_id)
@@ -200,7 +200,7 @@ def _merge_seed_response(address: str, table: MemberTable, *, is_seed: bool) -> 
 
 
 def rejoin_as_new() -> None:
-    """Join as with a new disk, because this node has lost writes of its own.
+    """Join as with a new disk, because this node has lost its own writes.
 
     It gets a new writer id: peers know other changes under the numbers that it would use again. It
     copies everything, its own lost changes too, before it becomes active.

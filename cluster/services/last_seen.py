@@ -1,4 +1,4 @@
-"""Marks a peer as up when it was heard, unless it fails again and again."""
+"""Marks a peer as up on contact, unless it is flapping."""
 
 from collections.abc import Collection
 
@@ -30,7 +30,7 @@ def record_contact(node_id: str, incarnation: int, row: Node | None) -> None:
 
 
 def _mark_as_up(node_id: str) -> None:
-    """Mark a peer as alive; one that is held back stays suspect."""
+    """Mark a peer as alive; one with a flap penalty stays suspect."""
     for _ in range(member_table.ATTEMPTS_MAX):
         row = Node.objects.get(node_id=node_id)
         liveness, reason = Liveness.ALIVE, "is reachable again"

@@ -17,7 +17,7 @@ _open_runs = prepared(LeaveRun.objects.filter(state__in=OPEN_STATES))
 
 
 class LeaveCancelled(ClusterConflict):
-    """Somebody cancelled the leave; the node goes back to work."""
+    """An operator cancelled the leave; the node returns to service."""
 
     default_message = "The leave was cancelled."
 
@@ -29,7 +29,7 @@ class LeaveInterrupted(ClusterConflict):
 
 
 class LeaveProgress:
-    """Where the steps of a leave report their progress, at least once a second.
+    """Receives the progress of a leave's steps, at least once a second.
 
     A report raises `LeaveCancelled` if somebody cancelled the leave.
     """

@@ -41,7 +41,7 @@ def cancel_leave() -> bool:
 def leave(requested_by: str = "") -> list[str]:
     """Leave the cluster in this process; return the nodes that were notified.
 
-    At least one node that is up must be notified, or the others would wait for this one for ever.
+    At least one node that is up must be notified, or the others would wait for this one forever.
     If none could be, this raises `ClusterConflict`, and calling it again is safe.
     """
     if not _may_leave():

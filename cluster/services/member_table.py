@@ -132,9 +132,9 @@ def update_row(
     only_if_silent: bool = False,
     always_in_history: bool = False,
 ) -> bool:
-    """Change a row unless somebody else has in the meantime; return whether it was changed.
+    """Update a row by compare-and-set; return whether it was updated.
 
-    `only_if_silent` also gives up if the node was heard since the row was read. `always_in_history`
+    `only_if_silent` also gives up if the node was seen since the row was read. `always_in_history`
     writes history even if the node's state stays the same.
     """
     before, visible_before, actor_before = history_state(row), visible_state(row), row.actor
@@ -199,7 +199,7 @@ def visible_state(row: Node) -> str:
 
 
 def was_seen_recently(row: Node) -> bool:
-    """Return whether this node itself heard another one within the last two heartbeats."""
+    """Return whether this node had direct contact with another within two heartbeats."""
     silence = (clock.utcnow() - row.last_seen).total_seconds()
     interval = conf.cluster_config().heartbeat_interval.total_seconds()
     is_recent = 0 <= silence < SUSPECT_AFTER_INTERVALS * interval
@@ -245,7 +245,7 @@ def update_own_state(
     """Change this node's own state under a new incarnation.
 
     `labels` replace the labels that it had added to its metadata; by default, those that still hold
-    stay. Raises `ClusterConflict` if that state cannot follow the present one.
+    stay. Raises `ClusterConflict` if that state cannot follow the current one.
     """
     for _ in range(ATTEMPTS_MAX):
         row = own_row()
@@ -336,7 +336,7 @@ def remove_row(row: Node, *, reason: str, is_forced: bool = False) -> bool:
 
 
 def record_seed_contact(address: str, node_id: str) -> None:
-    """Remember which node answers at a seed address."""
+    """Remember which node responds at a seed address."""
     contact = SeedContact.objects.filter(address=address).first()
     if contact is None or contact.node_id != node_id or contact.problem:
         SeedContact.objects.update_or_create(
@@ -359,5 +359,5 @@ def failure_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
 
 
 def has_flap_penalty(row: Node) -> bool:
-    """Return whether a node is not used although it answers."""
+    """Return whether a node stays unused for flapping although it responds."""
     return row.held_until is not None and clock.utcnow() < row.held_until

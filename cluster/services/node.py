@@ -28,7 +28,7 @@ class Node:
     def start(self) -> NodeInfo:
         """Start the node, and go as far towards an active member as is possible now.
 
-        If no seed node answers yet, the node is still starting when this returns. The worker goes
+        If no seed node responds yet, the node is still starting when this returns. The worker goes
         on.
         """
         joining.start()

@@ -1,4 +1,4 @@
-"""Asks other members to reach a peer that this node does not hear."""
+"""Indirect probes: other members ping a peer that this node cannot reach."""
 
 import random
 from collections.abc import Sequence

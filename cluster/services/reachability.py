@@ -1,4 +1,4 @@
-"""Connections between nodes: which peers each node hears and reaches.
+"""Connections between nodes: each node's view of its peers.
 
 A view is stored when it changes, or else once a minute, and sent by gossip. In a large region only
 problems are sent.
@@ -33,7 +33,7 @@ _own_view = prepared(
 def store_own_view(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
     """Store how this node sees its peers after a round of heartbeats.
 
-    `round_trips_seconds` has the peers that answered, by address.
+    `round_trips_seconds` has the peers that responded, by address.
     """
     own_id, now = identity.load().node_id, clock.utcnow()
     stored = {row.node_id: row for row in _own_view() if row.observer == own_id}

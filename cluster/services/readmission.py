@@ -1,6 +1,6 @@
 """Lets the members of a region confirm a node that was restored or copied.
 
-The node only asks: it tells the members nothing of itself, or it would displace the original. It
+The node only reads: it does not announce itself, or it would displace the original. It
 uses requests that every release answers. Unconfirmed members refuse them.
 """
 
@@ -18,7 +18,7 @@ from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import confirmation, identity
 
 TIMEOUT_SECONDS = 2.0
-# No table has this digest, so the answer holds the whole table. Incarnation 0 is no sign of life.
+# No table has this digest, so the response holds the whole table. Incarnation 0 is no sign of life.
 _TABLE_REQUEST = GossipMessage(incarnation=0, digest="?")
 OBSTACLES = {
     Verdict.ORIGINAL_RUNS: "The original was running when this node asked, so the other nodes do "

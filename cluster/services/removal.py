@@ -1,7 +1,7 @@
 """Removed nodes, and what a node does when it learns that it was removed.
 
-A removal names a node and its writer id, and is kept for ever. Other nodes answer 421 to that
-writer id. A removed node learns it from such an answer or from gossip. It then refuses writes and
+A removal names a node and its writer id, and is kept forever. Other nodes answer 421 to that
+writer id. A removed node learns it from such a response or from gossip. It then refuses writes and
 keeps its data until it joins with a new writer id.
 """
 
@@ -90,7 +90,7 @@ def fence_if_removed() -> bool:
 
 
 def handle_removed_response(body: bytes) -> None:
-    """Handle the answer of a peer that refuses this node as removed."""
+    """Handle the response of a peer that refuses this node as removed."""
     try:
         notice: object = json.loads(body)
         if not isinstance(notice, Mapping) or notice.get("code") != "removed":
@@ -98,6 +98,6 @@ def handle_removed_response(body: bytes) -> None:
         removal = removal_from_json(notice.get("removal"))
     except (ValueError, MalformedMessage):
         return
-    # A delayed answer may name the writer id from before this node joined again.
+    # A delayed response may name the writer id from before this node joined again.
     if removal.node_id == identity.load().node_id:
         merge_removals(Removals([removal]))

@@ -1,4 +1,4 @@
-"""Lets in nodes that have a join token instead of the cluster secret; runs in the web process.
+"""Admits nodes that have a join token instead of the cluster secret; runs in the web process.
 
 A request proves the token, and has the node's name and public key. The first node that asks owns
 the token. When it is approved, it gets the cluster secret, encrypted for its key.
@@ -53,7 +53,7 @@ def key_for(token_id: str) -> str:
 
 
 def handle_join_request(token_id: str, sender: str, data: object) -> dict[str, object]:
-    """Answer a node with a token: it has to wait, or here is what it needs.
+    """Respond to a join request: the node must wait, or gets the encrypted secrets.
 
     Raises `TokenRefused` if the token is useless for this node, `NodeIdTaken` if another node has
     its name, and `RetryLater` if this node or the majority cannot decide at the moment.

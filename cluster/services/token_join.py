@@ -1,6 +1,6 @@
 """Joins a region with a token, from a new node that has no cluster secret.
 
-It asks the seed nodes until one hands over the secret, or refuses for good.
+It polls the seed nodes until one sends the secret or refuses permanently.
 """
 
 import contextlib
@@ -58,8 +58,8 @@ class _JoinCredentials:
 def join_with_token(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     """Ask to join, wait for approval, and store the settings that the region sends.
 
-    `report` is called with a line of text whenever there is news. Raises `ClusterConflict` if this
-    node cannot join by a token, and `TokenRefused` if it was refused or no seed answers.
+    `report` is called with a line of text whenever the status changes. Raises `ClusterConflict` if
+    this node cannot join by a token, and `TokenRefused` if it was refused or no seed responds.
     """
     token_id, secret = parse_token(token)
     _require_new_node()
@@ -117,7 +117,7 @@ def _load_or_create_credentials(token_id: str, token_key: str) -> _JoinCredentia
 
 @dataclass(frozen=True, slots=True)
 class _SeedFailure:
-    """Why a seed did not help, and for how long it makes sense to ask again."""
+    """Why a request to a seed failed, and for how long to retry."""
 
     patience_seconds: float
     text: str
@@ -126,7 +126,7 @@ class _SeedFailure:
 def _wait_for_approval(
     ticket: _JoinCredentials, seeds: Sequence[str], report: Report
 ) -> dict[str, object]:
-    """Ask until the node is let in; return the answer that lets it in."""
+    """Poll until the node is admitted; return that response."""
     answered_at, reported = clock.monotonic(), ""
     while True:
         answer, problem = _try_seeds(ticket, seeds)
@@ -146,7 +146,7 @@ def _wait_for_approval(
 def _try_seeds(
     ticket: _JoinCredentials, seeds: Sequence[str]
 ) -> tuple[dict[str, object], _SeedFailure]:
-    """Ask the seeds in turn; return the first answer, or else the most temporary problem."""
+    """Try the seeds in turn; return the first response, or else the most transient failure."""
     problems = []
     for seed in seeds:
         try:
@@ -188,7 +188,7 @@ def _message_of(error: PeerRefused) -> str:
 def _decrypt_grant(
     answer: dict[str, object], ticket: _JoinCredentials, seeds: Sequence[str]
 ) -> Grant:
-    """Decrypt an answer; raises `TokenRefused` if its sender does not know the token."""
+    """Decrypt a response; raises `TokenRefused` if its sender does not know the token."""
     sealed = handover.Sealed(str(answer.get("public_key")), str(answer["sealed"]))
     try:
         plaintext = handover.unseal(

@@ -1,4 +1,4 @@
-"""What the worker process remembers between ticks. After a restart it learns it again."""
+"""The worker's in-memory state between ticks; it is rebuilt after a restart."""
 
 import threading
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ _SEVERITY = {liveness: rank for rank, liveness in enumerate(Liveness)}
 
 
 class WorkerMemory:
-    """When each peer was last heard, in monotonic time, and the progress of this node's start."""
+    """When each peer was last seen, in monotonic time, and the progress of this node's start."""
 
     def __init__(self) -> None:
         config = conf.cluster_config()
@@ -42,7 +42,7 @@ class WorkerMemory:
         )
 
     def begin_tick(self, now: float, rows: Mapping[str, Node]) -> None:
-        """Begin a tick: notice if this process was suspended, and whom the web process heard."""
+        """Begin a tick: detect a suspension, and pick up contacts of the web process."""
         with self._lock:
             self._detector.tick(now)
             self._detector.forget(rows)
@@ -68,7 +68,7 @@ class WorkerMemory:
             return self._detector.is_silent(node_id, now)
 
     def store_liveness(self, rows: Mapping[str, Node], now: float) -> None:
-        """Store which peers became suspect or failed; they recover only by being heard."""
+        """Store which peers became suspect or failed; they recover only through contact."""
         for node_id, row in rows.items():
             if row.is_self or row.state == Lifecycle.LEFT:
                 continue

@@ -1,6 +1,6 @@
 """Prevents stale reads after this node was down, and makes quorum listings complete.
 
-After a start or a suspension, the node lacks what others wrote meanwhile. Until it has caught up,
+After a start or a suspension, the node lacks the writes that it missed. Until it has caught up,
 it reports that it is not ready, looks keys up on other nodes, and delays listings. A node that was
 cut off does the same but stays ready: it may be the only one that clients can reach.
 
@@ -61,7 +61,7 @@ def _new_catch_up(now: float, *, is_serving: bool = False) -> CatchUp:
 
 
 class _CatchUpMonitor:
-    """Tracks whether this process has to catch up; requests wait here until it has."""
+    """Tracks whether this process has to catch up; requests block here until it has."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -80,7 +80,7 @@ class _CatchUpMonitor:
         threading.Thread(target=self._run, name="catch-up", daemon=True).start()
 
     def current(self) -> CatchUp | None:
-        """Return what this node has to catch up with; None when there is nothing."""
+        """Return the catch-up in progress; None if this node has caught up."""
         if clock.monotonic() - self._due_at > SUSPENSION_SECONDS:
             self._restart_after_suspension()
         if self._catch_up is not None and self._is_node_current[0]:
@@ -91,7 +91,7 @@ class _CatchUpMonitor:
         return self._catch_up
 
     def wait(self, seconds: float) -> bool:
-        """Wait until there is nothing to catch up with; return whether that is so."""
+        """Wait until this node has caught up; return whether it has."""
         with self._changed:
             return self._changed.wait_for(lambda: self._catch_up is None, seconds)
 
@@ -133,7 +133,7 @@ class _CatchUpMonitor:
         if known is None and was_cut_off:
             known = _new_catch_up(now, is_serving=True)
             if self._is_cut_off:
-                # Ask those that were silent: an answer shows earlier than a
+                # Ask those that were silent: a response shows earlier than a
                 # heartbeat that they are back. One that is stopping answers too, but will be gone.
                 peers = [n for n in peers if not n.is_routable and not n.is_stopping]
         if known is None:
@@ -149,7 +149,7 @@ class _CatchUpMonitor:
 
 
 def _advance(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
-    """Ask the others for their progress, or check which missing changes have arrived."""
+    """Fetch the peers' progress, or check which missing changes have arrived."""
     if not peers:
         known.is_over = True
     elif known.needs_peer_progress:
@@ -170,7 +170,7 @@ def start() -> None:
 
 
 def is_caught_up() -> bool:
-    """Return whether this node has what the others wrote while it was away; mostly at no cost."""
+    """Return whether this node has the writes that it missed while down; usually free."""
     return _monitor.current() is None
 
 
@@ -188,10 +188,10 @@ def why_not_ready() -> str:
 
 
 def refresh_key(bucket: Bucket, key: str) -> None:
-    """Fetch what the others have of a key, while this node is catching up.
+    """Fetch a key's entries from the peers while this node is catching up.
 
     Raises:
-        ReadRefused: A member that has what is lacking here does not answer.
+        ReadRefused: A member that has what is lacking here does not respond.
     """
     known = _monitor.current()
     wanted = set(known.holders) if known is not None else set()
@@ -254,7 +254,7 @@ def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> boo
 def _fetch_applied_ranges(
     peers: Sequence[NodeInfo], own: Applied, *, is_enough: quorum_reads.QuorumCheck
 ) -> dict[str, Applied]:
-    """Return what members have applied, including members that failed a moment ago."""
+    """Return the members' applied ranges, including members that failed a moment ago."""
     endpoint, query = (
         FRONTIER.parsed_by(_parse_applied_ranges),
         FrontierQuery(ranges=digest_of(own)),
@@ -265,7 +265,7 @@ def _fetch_applied_ranges(
 
 
 def applied_ranges_response(known_digest: str) -> dict[str, object]:
-    """Return what this node has applied, as JSON; nothing if the asking node has the same."""
+    """Return this node's applied ranges as JSON; empty if the requester has the same."""
     own = selectors.applied_ranges()
     if digest_of(own) == known_digest:
         return {}
@@ -278,7 +278,7 @@ def digest_of(applied: Applied) -> str:
 
 
 def _parse_applied_ranges(answer: Mapping[str, object]) -> Applied:
-    """Parse a member's answer. Earlier releases report only up to the first gap."""
+    """Parse a member's response. Earlier releases report only up to the first gap."""
     found = {}
     for actor, value in answer.items():
         frontier, islands = value if isinstance(value, list) else (value, [])

@@ -1,6 +1,6 @@
 """Evicts members that were down for longer than their changes are kept.
 
-Nobody waits for an evicted member any more: its lanes are dropped, and its events are refused.
+No node waits for an evicted member any more: its lanes are dropped, and its events are refused.
 Gossip spreads the eviction. When the member learns of it, it joins again: it copies another
 member's index, and objects that only it has go into quarantine
 (`replication.repair.returned_members`), where an operator accepts or discards them. Then it reports
@@ -109,7 +109,7 @@ def evict_member(node_id: str, *, reason: str, author: str) -> None:
 
 
 def end_eviction(row: Eviction, outcome: str) -> None:
-    """End an eviction: the lanes to the member begin anew."""
+    """End an eviction and restart the lanes to the member."""
     ended = Eviction.objects.filter(pk=row.pk, ended_at__isnull=True).update(
         ended_at=clock.utcnow(), outcome=outcome
     )
@@ -221,7 +221,7 @@ def rejoin() -> None:
 
 
 def evict_self_if_removed(node_id: str) -> None:
-    """Treat this node as evicted if it was removed while away: its state may be very old."""
+    """Treat this node as evicted if it was removed while down: its state may be very old."""
     own = cluster_selectors.read().own
     if node_id != own.node_id or own.is_member or member_progress.is_rejoining():
         return
@@ -231,7 +231,7 @@ def evict_self_if_removed(node_id: str) -> None:
 
 
 def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
-    # The node was evicted under its present incarnation or an earlier one.
+    # The node was evicted under its current incarnation or an earlier one.
     Eviction.objects.create(
         node_id=own.node_id,
         actor=own.actor,

@@ -233,7 +233,7 @@ def _mark_repaired(row_ids: Sequence[int]) -> None:
 def delete_unrepairable_rows() -> int:
     """Delete the damaged rows that no member has; return how many.
 
-    Their objects are lost then, and can be written anew. The damaged rows stay in quarantine.
+    Their objects are lost then, and can be written again. The damaged rows stay in quarantine.
     """
     removed = 0
     while hopeless := [row_id for row_id in unrepaired_row_ids() if not _repair(row_id)]:

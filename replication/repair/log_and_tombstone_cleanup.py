@@ -6,7 +6,7 @@ applied ranges are cleaned up too.
 
 An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
 paused rule needs it, every registered member has applied it, and it is older than the retention.
-Age alone is never enough. If a destination's backlog grows too large, `enforce_limits` gives it up:
+Age alone is never enough. If a destination's backlog grows too large, `enforce_limits` drops it:
 a member is evicted, and a remote region gets a full copy when it returns.
 """
 
@@ -140,7 +140,7 @@ def _purge_versions(
     places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int
 ) -> int:
     def may_go(sibling: Sibling) -> bool:
-        # The age of a copy that was taken away counts from that decision.
+        # The age of a copy that was removed counts from that decision.
         age = max(sibling.stamp.hlc, decided_hlc(sibling.placing))
         return age < before and common.is_settled(sibling)
 
@@ -184,7 +184,7 @@ def count_removed(name: str, removed: int) -> None:
 
 
 def _close_remote_gaps(region: RegionProgress) -> None:
-    """Close the gaps in the applied ranges of remote writers that nobody will fill any more."""
+    """Close the gaps in the applied ranges of remote writers that will never be filled."""
     reported = [one for one in region.others.values() if one is not None]
     remote = remote_writers([member_progress.own_progress(), *reported])
     for actor in remote:
@@ -199,7 +199,7 @@ def _close_remote_gaps(region: RegionProgress) -> None:
 
 
 def _purge_attributes(before: int) -> int:
-    """Delete the attribute changes of versions that are gone for good."""
+    """Delete the attribute changes of versions that are permanently deleted."""
     applied = selectors.applied_ranges()
     removed = checked = after = 0
     while checked < ATTRIBUTES_MAX:
@@ -267,7 +267,7 @@ def _purge_buckets(common: CommonProgress) -> int:
 
 
 def _may_still_be_referenced(bucket: Bucket) -> bool:
-    """Return whether a region or a setting may still name the bucket, or a renamed one needs it."""
+    """Return whether a region, a setting or a renamed bucket may still refer to the bucket."""
     name = bucket_state.base_name(bucket)
     is_remote = bucket.region != settings.RS3GW_REGION
     renamed = Bucket.objects.filter(state=BucketState.RENAMED, name__startswith=name)
@@ -349,7 +349,7 @@ def _purge_skipped_events() -> None:
 
 
 def enforce_limits() -> None:
-    """Give up destinations whose backlog exceeds the limits."""
+    """Evict or resync destinations whose backlog exceeds the limits."""
     for row in MemberFrontier.objects.all():
         lanes.confirm_frontiers(row.node_id, {int(a): seq for a, seq in row.frontiers.items()})
     statuses = selectors.lanes_overview(counts_all=True)

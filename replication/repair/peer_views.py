@@ -76,7 +76,7 @@ def _reject_if_evicted(caller: Caller) -> None:
 
 @serve(DIGEST)
 def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
-    """Answer a question of a node that compares its index with this one."""
+    """Run a query of a node that compares its index with this one."""
     with parsing_request():
         question = index_queries.IndexQuery.from_json(request)
     return index_queries.run_query(question)
@@ -90,7 +90,7 @@ def entries_by_writer(_: Caller, query: WriterQuery) -> bytes:
 
 @serve(HELD_BODIES)
 def blobs_held(_: Caller, request: OfferedBodies) -> HeldBodies:
-    """Answer which of the named bodies are `present` here, and which are `held` for good."""
+    """Return which of these bodies are `present` here, and which are durably `held`."""
     return body_inventory(dict(request["bodies"][:BODIES_PER_REQUEST_MAX]))
 
 
@@ -129,15 +129,15 @@ def _is_present(sha256: str, size_bytes: int) -> bool:
 
 @serve(FRONTIER)
 def frontier(caller: Caller, query: FrontierQuery) -> dict[str, Any]:
-    """Answer the last change of each writer that was applied here.
+    """Return the last change of each writer that was applied here.
 
     With `highest`, gaps do not count. With `ranges`, which is a digest of what the sender has
-    applied, the answer also names the changes behind gaps; it is empty when both have applied the
+    applied, the response also names the changes behind gaps; it is empty when both have applied the
     same. With `told`, a member with that writer id also gets the frontiers that it last reported.
     """
     if "ranges" in query:
         if not cluster_selectors.self_info().has_all_writes:
-            # Its answer would count towards a majority.
+            # Its response would count towards a majority.
             raise NotVotingMember
         return catch_up.applied_ranges_response(query["ranges"])
     applied = selectors.highest_applied() if "highest" in query else selectors.frontiers()
@@ -169,7 +169,7 @@ merge_key = serve(MERGE_KEY)(_merge_batch)
 
 @serve(KNOWN_VERSIONS)
 def known_versions(_: Caller, request: Versions) -> KnownVersions:
-    """Answer what this node knows of the named values: a node that joins again asks."""
+    """Return this node's reports on the values of a rejoining node."""
     with parsing_request():
         keys = [(str(UUID(incarnation)), *rest) for incarnation, *rest in request["keys"]]
     return {"known": returned_members.report_known_versions(keys)}

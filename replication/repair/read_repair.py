@@ -57,13 +57,13 @@ def record_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
 
 
 def _peers_if_behind() -> list[NodeInfo]:
-    """Return the members that can be reached if this node is behind, else nobody."""
+    """Return the reachable members if this node is behind, else an empty list."""
     peers = [node for node in cluster_selectors.routable() if not node.is_self]
     if not peers or cluster_selectors.self_info().lifecycle in _NOT_ACTIVE_YET:
         return peers
     if not _is_behind(peers):
         return []
-    # Missing changes may have arrived since the last gossip, so look again before asking others.
+    # Missing changes may have arrived since the last gossip, so recheck before asking others.
     own = frontiers()
     with _lock:
         _lag_tracker.discard_arrived(own)
@@ -76,17 +76,20 @@ def _is_behind(peers: list[NodeInfo]) -> bool:
 
 
 def fetch_key_if_behind(bucket: Bucket, key: str) -> bool:
-    """Ask the others once for a key that is not found here, if this node is behind.
+    """Query the peers once for a key that is missing locally, if this node is behind.
 
     Returns:
-        Whether anything came, so that looking again may find it.
+        Whether entries arrived, so that a second lookup may find it.
     """
     peers = _peers_if_behind()
     if not peers:
         return False
     request, endpoint = quorum_reads.key_request(bucket, key), quorum_reads.DIFFERING_VERSIONS
     replies = call_many(
-        link_breakers.usable_members(peers), endpoint, request, timeout_seconds=REQUEST_TIMEOUT_SECONDS
+        link_breakers.usable_members(peers),
+        endpoint,
+        request,
+        timeout_seconds=REQUEST_TIMEOUT_SECONDS,
     )
     taken = [_merge_key_entries(batch) for batch in replies.answers.values() if batch is not None]
     return _count_lookup("key", is_found=any(taken))
@@ -99,7 +102,7 @@ def _merge_key_entries(batch: Batch) -> bool:
 
 
 def fetch_bucket_if_behind(name: str) -> bool:
-    """Ask the others once for a bucket that is not known here; return whether anything came.
+    """Query the peers once for an unknown bucket; return whether it was found.
 
     Its settings are fetched too, so its access rules apply from the first request.
     """
@@ -138,7 +141,7 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
 
     Raises:
         ReadRefused: Too few members answer, and the bucket's reads ask a majority, or this node was
-            away and has not caught up yet.
+            down and has not caught up yet.
     """
     if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
         quorum_reads.refresh_key(bucket, key)
@@ -152,7 +155,7 @@ def prepare_listing(bucket: Bucket) -> None:
     """Fetch what a listing of a bucket must show.
 
     Raises:
-        ReadRefused: This node was away, or the bucket's reads ask a majority; too few members
+        ReadRefused: This node was down, or the bucket's reads ask a majority; too few members
             answer, or what they have does not arrive in time.
     """
     if not catch_up.wait_until_caught_up():
@@ -162,11 +165,11 @@ def prepare_listing(bucket: Bucket) -> None:
 
 
 def fetch_missing_key(bucket: Bucket, key: str) -> bool:
-    """Ask the others for a key that is not found here; return whether anything came."""
+    """Query the peers for a key that is missing locally; return whether entries arrived."""
     # Quorum reads have asked a majority already.
-    return bucket_consistency.consistency_of(bucket).read != ReadMode.QUORUM and fetch_key_if_behind(
-        bucket, key
-    )
+    return bucket_consistency.consistency_of(
+        bucket
+    ).read != ReadMode.QUORUM and fetch_key_if_behind(bucket, key)
 
 
 def prepare_condition(bucket: Bucket, key: str) -> None:
@@ -174,7 +177,7 @@ def prepare_condition(bucket: Bucket, key: str) -> None:
 
     Raises:
         ReadRefused: Too few members answer, and they confirm the bucket's writes, or this node was
-            away.
+            down.
     """
     if bucket_consistency.requires_acks(bucket):
         quorum_reads.refresh_key(bucket, key)
@@ -183,10 +186,10 @@ def prepare_condition(bucket: Bucket, key: str) -> None:
 
 
 def prepare_delete(bucket: Bucket, key: str) -> None:
-    """Fetch what is to be deleted, if it was written while this node was away.
+    """Fetch what is to be deleted, if it was written while this node was down.
 
     Raises:
-        ReadRefused: A member that has it does not answer.
+        ReadRefused: A member that has it does not respond.
     """
     if not catch_up.is_caught_up():
         catch_up.refresh_key(bucket, key)

@@ -52,7 +52,7 @@ KEYS_MAX = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _ReviewContext:
-    """What the review knows.
+    """The inputs of the reconciliation.
 
     Attributes:
         source: The member that the index was copied from.
@@ -68,12 +68,12 @@ class _ReviewContext:
 
 
 def reconcile_after_eviction(node: NodeInfo) -> int:
-    """Decide about what this node holds, if it was evicted; return how many objects were set aside.
+    """Reconcile this node's values after an eviction; return how many were quarantined.
 
     Runs after the index was copied from `node`, and before this node is a member again.
 
     Raises:
-        PeerError: The member stopped answering; reviewing again is safe.
+        PeerError: The member stopped responding; reviewing again is safe.
     """
     notice = member_progress.own_eviction()
     if notice is None:
@@ -110,7 +110,7 @@ def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
 def _review_rows(
     context: _ReviewContext, node: NodeInfo, sent: set[tuple[int, int]], *, deletes: bool
 ) -> int:
-    """Decide about all values or all deletes; return how many were set aside."""
+    """Reconcile all values or all deletes; return how many were quarantined."""
     count = after = 0
     while page := _page(after, deletes=deletes):
         after = page[-1].row_id or 0
@@ -132,7 +132,7 @@ def _page(after: int, *, deletes: bool) -> list[Entry]:
 
 
 def _fetch_all_reports(context: _ReviewContext, page: Sequence[Entry]) -> list[MemberReports]:
-    """Return what the members know of each entry; only the source has to answer."""
+    """Return the members' reports on each entry; only the source has to respond."""
     first = _fetch_reports(context.source, page)
     unclear = [
         index
@@ -169,7 +169,7 @@ def _fetch_reports(member: NodeInfo, page: Sequence[Entry]) -> list[MemberReport
 
 
 def report_known_versions(keys: Iterable[Sequence[object]]) -> list[list[str]]:
-    """Return what this node knows of values that another one brings back.
+    """Return this node's reports on the values of a rejoining node.
 
     Args:
         keys: Bucket incarnation, key, version id, and the dot of each value.

@@ -40,7 +40,7 @@ def has_frontier_regressed(reported: Mapping[int, int]) -> bool:
 def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
     """Ask all peers at once whether this node's data is older than what they know of it.
 
-    Each has `REQUEST_TIMEOUT_SECONDS` at most; those that do not answer are left out.
+    Each has `REQUEST_TIMEOUT_SECONDS` at most; those that do not respond are left out.
     """
     query = FrontierQuery(highest="1", told=identity.load().actor)
     replies = call_many(

@@ -77,7 +77,7 @@ class StagedBody:
         self.temporary = None
 
     def discard(self) -> None:
-        """Throw the body away; harmless when it was installed."""
+        """Delete the staged body; does nothing once it was installed."""
         if self.temporary is not None:
             _remove(self.temporary)
             self.temporary = None
@@ -207,7 +207,7 @@ def file_path(sha256: str) -> Path:
 
 
 def trash_path(sha256: str) -> Path:
-    """Return where the collector puts a body before it is gone for good."""
+    """Return the path of a body in the trash, before its final deletion."""
     return Path(settings.RS3GW_DATA_DIR) / "trash" / sha256
 
 
@@ -291,7 +291,7 @@ def _ensure_directory(directory: Path) -> None:
 
 @dataclass(frozen=True, slots=True)
 class LocalBody:
-    """A body that can be read from here; `read` it or `close` it.
+    """A locally readable body; `read` it or `close` it.
 
     With neither `file` nor `inline`, it is at the node's S3 endpoint.
     """
@@ -305,7 +305,7 @@ class LocalBody:
         """Return `length` bytes from `start`.
 
         Raises:
-            BodyStoreDown: The endpoint does not answer.
+            BodyStoreDown: The endpoint does not respond.
             OSError: The file turns out to be damaged.
         """
         if self.file is not None:
@@ -323,7 +323,7 @@ def open_local(sha256: str) -> LocalBody | None:
     """Open a body, or return None when this node has none of that name.
 
     Raises:
-        BodyStoreDown: The endpoint does not answer.
+        BodyStoreDown: The endpoint does not respond.
     """
     file = open_file(sha256)
     if file is not None:
@@ -336,7 +336,7 @@ def open_local(sha256: str) -> LocalBody | None:
 
 
 def received_bytes(sha256: str) -> int:
-    """Return how much of a body is here, 0 when nothing is."""
+    """Return how many bytes of a partial body were received; 0 if none."""
     try:
         return _partial_path(sha256).stat().st_size
     except FileNotFoundError:

@@ -47,7 +47,7 @@ def insert_bucket(
 
 
 def version_clocks(bucket: Bucket) -> Iterator[VectorClock]:
-    """Yield the history of each value in a bucket, tombstones too: its context and its dot."""
+    """Yield the vector clock of each value in a bucket, tombstones too: context plus dot."""
     versions = ObjectVersion.objects.filter(bucket=bucket).values_list("actor", "seq", "context")
     for actor, seq, context in versions.iterator():
         yield VectorClock.from_json(context).with_dot(actor, seq)
@@ -67,7 +67,7 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
         moving.update(**rows.bucket_move_fields(source.pk, target.pk))
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
         return
-    # Merging the values finds the unsettled conflicts again.
+    # Merging the values finds the unresolved conflicts again.
     conflicts.delete_bucket_records(source, only_standing=True)
     ConflictRecord.objects.filter(bucket=source).update(bucket=target)
     while True:

@@ -1,4 +1,4 @@
-"""Where changes of the data path become durable.
+"""Group commit for the changes of the data path.
 
 On SQLite, one thread of each process commits all waiting changes in one transaction, and a second
 thread syncs it while the next transaction runs. A change that fails does not fail the others.
@@ -85,7 +85,7 @@ def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
 
 
 def run_in_background(change: Callable[[], Any]) -> bool:
-    """Like `run`, for a small change that nobody waits for; return False if too many wait."""
+    """Like `run`, but without waiting, for a small change; return False if the queue is full."""
     database = own_connection()
     if database.vendor == "sqlite" and not database.in_atomic_block:
         return _enqueue(_Job(change))

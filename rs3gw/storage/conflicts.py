@@ -1,8 +1,8 @@
 """Records conflicts, and keeps the losing values for a while.
 
-A conflict is standing while the index holds its concurrent values. A write that has seen them all
-settles it, and says so in its event. So all nodes get the same records, in whatever order the
-writes arrive. A further concurrent value replaces the record by a new one.
+A conflict is active (`is_standing`) while the index holds its concurrent values. A write that has
+seen them all resolves it, and says so in its event. So all nodes get the same records, in whatever
+order the writes arrive. A further concurrent value replaces the record by a new one.
 
 All functions run in the caller's transaction.
 """
@@ -145,9 +145,9 @@ def _holder(record: ConflictRecord) -> str:
 def record_resolution(
     write: Entry, settlement: ResolvedConflict, gone: Sequence[Entry] = ()
 ) -> None:
-    """Record that a write settled a conflict, even one that this node did not know.
+    """Record that a write resolved a conflict, even one that this node did not know.
 
-    If two writes settle it, the record names the author of the later one.
+    If two writes resolve it, the record names the author of the later one.
     """
     identity = conflict_id(write.key, settlement.writes)
     written_at = clock.from_ms(hlc.physical_ms(write.hlc))
@@ -201,7 +201,7 @@ def _close_record(record: ConflictRecord, at: datetime, *, is_by_person: bool = 
 
 
 def add_late_value(entry: Entry) -> None:
-    """Add a value that comes after the write that settled its conflict."""
+    """Add a value that arrives after the write that resolved its conflict."""
     waiting = ConflictValue.objects.filter(actor=entry.actor, seq=entry.seq, entry__isnull=True)
     for value in waiting.select_related("record"):
         value.entry = entry_to_json(entry)
@@ -218,7 +218,7 @@ def read_entry(value: ConflictValue) -> Entry | None:
 
 
 def reapply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
-    """Decide a standing conflict by another strategy."""
+    """Re-evaluate an active conflict under another strategy."""
     was_open = record.state == ConflictState.OPEN
     _apply_strategy(record, rule, siblings)
     record.save()
@@ -231,7 +231,7 @@ def _retention_cutoff() -> datetime:
 
 
 def delete_expired() -> int:
-    """Delete old settled conflicts and their losing values; return how many."""
+    """Delete old resolved conflicts and their losing values; return how many."""
     old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_retention_cutoff())
     return delete_records(list(old.order_by("settled_at")[:BATCH_ROWS]))
 

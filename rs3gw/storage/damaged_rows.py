@@ -33,7 +33,7 @@ def report(row_id: int) -> None:
 
 
 def pop_reported() -> set[int]:
-    """Return the rows that were noted since the last call."""
+    """Return and clear the rows that were reported since the last call."""
     with _lock:
         found = set(_reported)
         _reported.clear()

@@ -19,7 +19,7 @@ def disk_full_error() -> OSError:
 
 
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
-    """Return whether the disk has so many times its reserve free."""
+    """Return whether the disk has `reserves` times its reserve free."""
     disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
     return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_FRACTION * disk.total)
 
@@ -27,7 +27,7 @@ def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def has_database_space(_moment: int) -> bool:
-    """Return whether small objects fit; the answer is kept while `_moment` stays the same."""
+    """Return whether small objects fit; the result is cached while `_moment` stays the same."""
     if has_free_space() or connection.vendor != "sqlite":
         return True
     # SQLite's file does not shrink, but the pages of deleted objects are used again.

@@ -98,7 +98,7 @@ class StorageFull(StorageError):
 
 
 class BodyStoreDown(StorageError):
-    """The S3 endpoint with this node's bodies does not answer, or fails.
+    """The S3 endpoint with this node's bodies does not respond, or fails.
 
     Attributes:
         reason: The endpoint's error, for operators only.

@@ -111,7 +111,7 @@ class VersionPage(Page[Entry]):
 
 @dataclass(frozen=True, slots=True)
 class _Scan(Generic[E]):
-    """Reads the keys below a prefix in batches, and converts their rows."""
+    """Reads the keys under a prefix in batches, and converts their rows."""
 
     bucket_id: int
     prefix: str

@@ -119,7 +119,7 @@ class BucketUsage(models.Model):
 class ObjectState(models.TextChoices):
     """Whether a version has bytes or records a delete.
 
-    A tombstone is what is left of a version that was deleted, and is shown to nobody. A marker is
+    A tombstone is what is left of a version that was deleted, and is never listed. A marker is
     a version of its own, S3's delete marker, and can be deleted like any other.
     """
 
@@ -264,15 +264,15 @@ class ConflictState(models.TextChoices):
 class ConflictRecord(models.Model):
     """Concurrent writes of one key.
 
-    While the conflict is standing, the index holds all its values, and the bucket's strategy
-    chooses the one that readers see. A write that has seen them all settles it. `identity` is the
+    While the conflict is active, the index holds all its values, and the bucket's strategy
+    chooses the one that readers see. A write that has seen them all resolves it. `identity` is the
     same on every node.
 
     Attributes:
         rule: The bucket's strategy by which the winner was chosen, as text.
         winner_actor: With `winner_seq` the value that readers see, or saw.
         error: Why the strategy failed, so that the last write won.
-        settled_order: (hlc, actor, seq) of the write that settled it.
+        settled_order: (hlc, actor, seq) of the write that resolved it.
     """
 
     identity = models.CharField("conflict", max_length=32, unique=True)
@@ -383,7 +383,7 @@ class UploadOutcome(models.TextChoices):
 class EndedUpload(models.Model):
     """The outcome of an upload, kept for a day.
 
-    On any node, a repeated CompleteMultipartUpload gets the same answer, and a late part is
+    On any node, a repeated CompleteMultipartUpload gets the same response, and a late part is
     refused.
 
     Attributes:

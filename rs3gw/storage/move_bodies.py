@@ -23,7 +23,7 @@ def move_all() -> Iterator[int]:
     It starts at a random hash, so that many short runs cover all bodies.
 
     Raises:
-        BodyStoreDown: The endpoint does not answer.
+        BodyStoreDown: The endpoint does not respond.
     """
     if settings.RS3GW_BODY_ENDPOINT is None:
         return
@@ -39,7 +39,7 @@ def move_all() -> Iterator[int]:
 
 
 def move_with_time_limit(seconds_max: float) -> None:
-    """Move bodies for a while; if the endpoint does not answer, a later run continues."""
+    """Move bodies for a while; if the endpoint does not respond, a later run continues."""
     ends_at = clock.monotonic() + seconds_max
     with suppress(BodyStoreDown):
         for _ in move_all():

@@ -32,7 +32,7 @@ def entry_at(bucket: Bucket, key: str, moment: datetime) -> Entry | None:
 
 
 def retention_start(bucket: Bucket) -> datetime:
-    """Return the time up to which history reaches back now."""
+    """Return the oldest time that the bucket's history covers now."""
     seconds = History.from_text(bucket.history).days * settings.RS3GW_LIFECYCLE_DAY_SECONDS
     return clock.utcnow() - timedelta(seconds=seconds)
 

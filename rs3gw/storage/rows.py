@@ -35,7 +35,7 @@ from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
 
-# PLACING is a word of SQL, so PostgreSQL wants it in quotes.
+# PLACING is an SQL keyword, so PostgreSQL needs it quoted.
 ENTRY_COLUMNS = (
     "id, bucket_id, key, version_id, actor, seq, hlc, context, state, etag, sha256, size_bytes, "
     "content_type, headers, metadata, tags, checksums, checksum_type, parts, origin_node, "
@@ -113,7 +113,7 @@ def dump(value: object) -> str:
 
 
 def allocate_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
-    """Count one local change; return its stamp and its position in the log.
+    """Allocate the stamp and the log position of a local change.
 
     The row stays locked until the transaction ends, so numbers follow commit order.
     """
@@ -125,7 +125,7 @@ def allocate_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
 
 
 def allocate_position(shard: int) -> int:
-    """Count one change of another node that this node passes on; return its log position."""
+    """Allocate the log position of a change that this node forwards for another."""
     row = _FORWARD.run((shard,), key=(shard,))
     assert row is not None, "init_node has not been run"
     return int(row[0])
@@ -222,7 +222,7 @@ def read_entries(row_ids: Sequence[int]) -> list[Entry]:
 
 
 def intact_entries(found: Iterable[Row]) -> list[Entry]:
-    """Convert rows of `ENTRY_COLUMNS`; note and skip damaged ones, so that scans go on."""
+    """Convert rows of `ENTRY_COLUMNS`; report and skip damaged ones, so that scans go on."""
     entries = []
     for row in found:
         with suppress(EntryDamaged):
@@ -307,7 +307,7 @@ def bucket_move_fields(source_id: int, target_id: int) -> dict[str, Any]:
 
 
 def update_headers(row_id: int, headers: ObjectHeaders) -> None:
-    """Give a version other headers and tags."""
+    """Replace a version's headers and tags."""
     [row] = read_rows([row_id])
     if not row_sums.is_intact(row):
         _raise_damaged(row_id)

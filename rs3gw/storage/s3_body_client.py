@@ -65,7 +65,7 @@ class StoredBody:
 class S3Endpoint:
     """The bodies of one node in a bucket.
 
-    Every method raises `BodyStoreDown` when the endpoint does not answer, or refuses.
+    Every method raises `BodyStoreDown` when the endpoint does not respond, or refuses.
     """
 
     def __init__(self, config: BodyEndpoint, node_id: str) -> None:
@@ -126,7 +126,7 @@ class S3Endpoint:
     def _put_parts(
         self, location: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
     ) -> tuple[Mapping[str, Any], str]:
-        """Store a file in parts; return the last answer, and the entity tag it should have."""
+        """Store a file in parts; return the last response, and the entity tag it should have."""
 
         def checked_parts() -> Iterator[mmap.mmap]:
             whole = hashlib.sha256()

@@ -50,7 +50,7 @@ _FIND_SQL = (
 
 
 def get_bucket(name: str) -> Bucket:
-    """Return the bucket that a name stands for now.
+    """Return the bucket that currently has this name.
 
     Raises:
         NoSuchBucket: There is none.
@@ -62,7 +62,7 @@ def get_bucket(name: str) -> Bucket:
 
 
 def find_bucket(name: str) -> Bucket | None:
-    """Return the bucket that a name stands for now, or None."""
+    """Return the bucket that currently has this name, or None."""
     row = database.fetch_one(_BUCKET_SQL, (name,))
     return None if row is None else _bucket_of(row)
 
@@ -119,7 +119,7 @@ def list_buckets(owner: str | None = None) -> list[Bucket]:
 
 
 def search_buckets(part: str, *, limit: int) -> list[Bucket]:
-    """Return the first buckets with a text in their name, by name."""
+    """Return the first buckets whose name contains `part`, sorted by name."""
     return list(Bucket.objects.filter(state__in=SERVED_STATES, name__icontains=part)[:limit])
 
 
@@ -254,7 +254,7 @@ def list_uploads(
     id_marker: str = "",
     limit: int = 1000,
 ) -> list[MultipartUpload]:
-    """Return uploads under way by key and id, one more than `limit` when there are more."""
+    """Return uploads in progress by key and id, one more than `limit` when there are more."""
     uploads = MultipartUpload.objects.filter(bucket=bucket, key__gte=max(prefix, key_marker))
     end = key_order.successor(prefix) if prefix else None
     if end is not None:

@@ -83,7 +83,7 @@ def collect_if_disk_full(*, now: float) -> int:
 
 
 def pause_collection() -> AbstractContextManager[bool]:
-    """Keep the collector from deleting any body meanwhile."""
+    """Keep the collector from deleting any body while the context is open."""
     return _locked(fcntl.LOCK_SH)
 
 

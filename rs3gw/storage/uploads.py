@@ -195,7 +195,7 @@ def end_upload(
     """Delete an upload and its parts and record its outcome, in the caller's transaction.
 
     Args:
-        result: The answer for a client that repeats its request.
+        result: The response for a client that repeats its request.
         is_confirmed: False while the object has yet to reach the nodes that it must.
         untold: Members that must still be notified.
 
@@ -219,7 +219,7 @@ def end_upload(
 
 
 def mark_confirmed(upload_id: str, *, untold: Sequence[str]) -> None:
-    """Record that an upload's outcome is confirmed, and who must still be notified."""
+    """Record that an upload's outcome is confirmed, and which members must still be notified."""
     ended = EndedUpload.objects.filter(upload_id=upload_id)
     commit.run(lambda: ended.update(is_confirmed=True, untold=sorted(untold)))
 

@@ -88,7 +88,7 @@ def write_entry(
     entry.settles = _resolved_conflict(siblings, entry) if len(siblings) > 1 else None
     entry.placing, entry.is_latest = HERE, True
     if entry.headers.tier or entry.headers.original:
-        # Both belong to the old dot: the new version is on the disks, and stands for no other.
+        # Both belong to the old dot: the new version is on the disks, and is no stand-in.
         entry.headers = replace(entry.headers, tier="", original={})
     # Readers see a write that follows all values. Only a conflict, or a deleted version that
     # uncovers another one, needs the whole join.
@@ -107,9 +107,9 @@ def write_entry(
 
 
 def _resolved_conflict(siblings: Sequence[Sibling], entry: Entry) -> ResolvedConflict | None:
-    """Return the conflict that a local write settles, if any.
+    """Return the conflict that a local write resolves, if any.
 
-    Deleting one version settles a conflict only if no other two values still conflict.
+    Deleting one version resolves a conflict only if no other two values still conflict.
     """
     rivals = conflicting_values(siblings)
     is_purge = entry.is_tombstone and entry.version_id != NULL_VERSION
@@ -182,7 +182,7 @@ def sibling_of(entry: Entry) -> Sibling:
 
 
 def concurrent_winner_of(entry: Entry) -> ConcurrentWinner | None:
-    """Return what readers see instead of a change that was joined before."""
+    """Return the value that readers see instead of an already merged change."""
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
     return concurrent_winner(
         siblings, sibling_of(entry), conflict_strategies.winner_picker(entry.bucket_id)
@@ -274,7 +274,7 @@ def update_latest_flag(bucket_id: int, key: str, siblings: Sequence[Sibling]) ->
 
 
 def reevaluate_conflict(record: ConflictRecord) -> None:
-    """Let the present strategy of its bucket decide about a standing conflict.
+    """Re-evaluate an active conflict under its bucket's current strategy.
 
     Runs inside the caller's transaction, which keeps writers of the key out until it ends.
     """
@@ -304,7 +304,7 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
 def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> frozenset[Dot]:
     """Store versions of `keys_without_versions` and their small bodies; return their dots.
 
-    It skips entries that have parts, settle a conflict, were moved by a rule or have changed
+    It skips entries that have parts, resolve a conflict, were moved by a rule or have changed
     attributes: those need `merge_entry`. The caller's transaction must have locked the keys before
     it found them empty.
     """
@@ -359,7 +359,7 @@ def _rank(placing: int, bucket_id: int, key: str) -> tuple[int, str, str]:
 
 
 def apply_strategies() -> int:
-    """Decide standing conflicts by the present strategy of their buckets; return how many.
+    """Re-evaluate active conflicts under their buckets' current strategy; return how many.
 
     A run decides a bounded number; the next one goes on.
     """
@@ -375,7 +375,7 @@ def apply_strategies() -> int:
 
 
 def _reevaluate_batch(bucket_id: int) -> int:
-    """Decide a batch; where nothing is left, note that the strategy is in force."""
+    """Re-evaluate a batch; after the last, record that the strategy is in force."""
     rule = Bucket.objects.values_list("resolution", flat=True).get(pk=bucket_id)
     standing = ConflictRecord.objects.filter(bucket=bucket_id, is_standing=True)
     found = list(standing.exclude(rule=rule).order_by("pk")[:BATCH_ROWS])

@@ -1,5 +1,5 @@
 """Finds and repairs differences between the indexes of two nodes.
 
-`comparisons` are jobs that `compare` indexes by their `index_sums`.
+`comparison_jobs` run `index_comparison` over `index_sums`.
 `gaps` fetches changes of a writer that is gone.
 """

@@ -69,7 +69,7 @@ class GapTracker:
     ) -> list[tuple[int, str]]:
         """Return (writer, member that has most of it) for each gap older than `grace_seconds`.
 
-        `own` are this node's frontiers, `known` those of each member that answers. `now` is
+        `own` are this node's frontiers, `known` those of each member that responds. `now` is
         monotonic.
         """
         best: dict[int, tuple[int, str]] = {}
@@ -123,7 +123,7 @@ def fetch_missing(node: NodeInfo) -> int:
     This includes changes applied out of order: the member may have confirmed them to their writer.
 
     Raises:
-        PeerError: The member stopped answering; asking again is safe.
+        PeerError: The member stopped responding; asking again is safe.
     """
     highest = event_transport.read_frontiers(node, is_highest=True)
     known = event_transport.read_frontiers(node)
@@ -136,7 +136,7 @@ def fetch_missing(node: NodeInfo) -> int:
 def _is_writer_up(
     actor: int, peers: list[NodeInfo], known: Mapping[str, Mapping[int, int]]
 ) -> bool:
-    """Return whether the writer's own node is there to send its changes."""
+    """Return whether the writer's own node is up and can send its changes."""
     return any(
         node.node_id in known and node.is_routable and ids.is_actor_of(actor, node.actor)
         for node in peers
@@ -196,7 +196,8 @@ def _reset() -> None:
 def is_handed_over(electorate: Electorate) -> bool:
     """Return whether most remaining members have all writes that departed members confirmed.
 
-    The answer comes from the last run of `close_gaps`, which starts checking after the first call.
+    The response comes from the last run of `close_gaps`, which starts checking after the first
+    call.
     """
     with _hand_over.lock:
         _hand_over.wanted = electorate
@@ -248,7 +249,7 @@ def wait_for_handover(progress: LeaveProgress) -> None:
 
 
 def _frontiers_of(node: NodeInfo) -> Frontiers:
-    """Return a member's frontiers; if it does not answer, the ones it last reported."""
+    """Return a member's frontiers; if it does not respond, the ones it last reported."""
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
             return event_transport.read_frontiers(node)

@@ -53,7 +53,7 @@ def compare_with(
     together with all buckets.
 
     Raises:
-        PeerError: The node stopped answering; what was repaired stays repaired.
+        PeerError: The node stopped responding; what was repaired stays repaired.
         ControlError: One of the nodes is still computing its sums.
     """
     _Comparer(node, job, repairs_max, progress).run()
@@ -88,7 +88,7 @@ class _Comparer:
         return call(self._node, endpoint, request, timeout_seconds=TIMEOUT_SECONDS)
 
     def _query_both_nodes(self, **fields: Any) -> tuple[Any, Any]:
-        """Return this node's answer to a question, and the other node's."""
+        """Return the local and the remote result of a query."""
         self._progress()
         fields["through"] = self._through
         there = self._call(DIGEST, fields)
@@ -174,7 +174,7 @@ class _Comparer:
                 self._confirm_and_repair([{"bucket": name, "items": chunk} for chunk in leaves])
 
     def _confirm_and_repair(self, questions: Iterable[Mapping[str, Any]]) -> None:
-        """Ask for entries twice; count and repair the keys that differ the same way both times."""
+        """Query entries twice; count and repair the keys that differ the same way both times."""
         job = self._job
         suspects = [(asked, found) for asked in questions if (found := self._differences(asked))]
         if suspects:

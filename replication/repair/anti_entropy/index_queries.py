@@ -1,4 +1,4 @@
-"""Answers the questions of a comparison. The comparing node asks them of itself and of its peer.
+"""Runs the queries of a comparison. The comparing node sends them to itself and to its peer.
 
 Earlier releases keep no sums. They ask for digests and leaves, which read the whole index.
 """
@@ -39,7 +39,7 @@ _OF_KEYS = "v.id IN (SELECT id FROM storage_objectversion WHERE bucket_id = %s A
 
 @dataclass(frozen=True, slots=True)
 class IndexQuery:
-    """What a node wants to know; `docs/wire-protocol.md` describes the fields."""
+    """A query about the index; `docs/wire-protocol.md` describes the fields."""
 
     through: int
     bucket: str = ""
@@ -52,7 +52,7 @@ class IndexQuery:
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "IndexQuery":
-        """Read a question; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
+        """Parse a query; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
         through, keys = int(value["through"]), list(value.get("keys", ()))
         if abs(through) >= 2**63:
             raise ValueError("Send a 64-bit number as `through`.")
@@ -78,7 +78,7 @@ def _parse_ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
 
 
 def run_query(question: IndexQuery) -> dict[str, Any]:
-    """Answer a question. Entries younger than its `through` count only in sections and spans."""
+    """Run a query. Entries newer than its `through` count only in sections and spans."""
     through = question.through
     if question.wants_sections:
         is_ready = index_sums.update(recount_rows=index_sums.COMPARISON_ROWS)

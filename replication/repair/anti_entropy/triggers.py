@@ -52,7 +52,7 @@ _CREATE = {
 
 
 def install(**_: object) -> None:
-    """Create missing triggers, and have the sums computed anew if any was missing.
+    """Create missing triggers, and have the sums recomputed if any was missing.
 
     SQLite drops the triggers of a table that a migration rebuilds. So this runs after `migrate`,
     and before each comparison.

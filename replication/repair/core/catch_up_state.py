@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from replication.log.core.applied_sequences import AppliedRanges, Island
 
-# If no member answers for so long, this node may be the only one left and continues alone.
+# If no member responds for so long, this node may be the only one left and continues alone.
 ALONE_SECONDS_MAX = 5.0
 FRESH_SECONDS = 1.0
 ROUNDS_MAX = 5
@@ -30,7 +30,7 @@ def missing_ranges(
 
     Args:
         own: What the node has applied of each writer.
-        theirs: The same of each member that answered.
+        theirs: The same of each member that responded.
         is_wanted: Whether a change matters that these members have; every change does by default.
     """
     found: dict[int, list[Island]] = {}
@@ -122,7 +122,7 @@ class CatchUp:
         return self.lack is None and not self.is_over
 
     def record(self, own: Applied, theirs: Mapping[str, Applied], now: float) -> None:
-        """Record what the answering members have applied; there may be none."""
+        """Record what the responding members have applied; there may be none."""
         if not theirs:
             self.is_over = self.is_serving or now - self.began_at >= ALONE_SECONDS_MAX
             return

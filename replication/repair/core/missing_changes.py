@@ -2,7 +2,7 @@
 
 A peer that is ahead is usually only a moment ahead. If the missing change has not arrived shortly
 afterwards, this node is behind, and an object that it cannot find may exist. After a start, the
-node counts as behind until it has heard from its peers.
+node counts as behind until it has reports from its peers.
 """
 
 from collections.abc import Collection, Iterable, Mapping

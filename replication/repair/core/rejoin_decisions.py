@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class RejoinAction(StrEnum):
-    """What happens to a value.
+    """The action for a value.
 
     KEEP leaves it in the index. SEND also keeps its event in the log. WRITE_AGAIN writes it as a
     new change. DROP removes it from the index, and SET_ASIDE moves it into quarantine.
@@ -25,7 +25,7 @@ class RejoinAction(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberReport:
-    """What one member knows of a value that another one brings back.
+    """One member's report on a value of a rejoining node.
 
     Attributes:
         has_row: It holds this very value.
@@ -43,13 +43,13 @@ class MemberReport:
 
     @property
     def was_replaced(self) -> bool:
-        """Whether the member held the value, and something has taken its place."""
+        """Whether the member held the value, and it was replaced since."""
         return self.was_applied and not self.has_row
 
 
 @dataclass(frozen=True, slots=True)
 class MemberReports:
-    """The answers of all members about a value.
+    """The reports of all members on a value.
 
     `source` is the member that the index and the frontiers were copied from. A value that it has
     replaced must be replaced here now: no later change will do that.
@@ -59,18 +59,18 @@ class MemberReports:
     others: tuple[MemberReport, ...] = ()
 
     def any(self, name: str) -> bool:
-        """Return whether a field is true of one of them."""
+        """Return whether a field is true in any report."""
         return any(getattr(answer, name) for answer in (self.source, *self.others))
 
     @property
     def will_be_replicated(self) -> bool:
-        """Whether a log will bring the change that made the value to everyone."""
+        """Whether a log will deliver the value's change to all members."""
         return self.any("will_send") and not self.any("refuses")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReturnedValue:
-    """A value that a member brings back.
+    """A value that a rejoining member holds.
 
     Attributes:
         is_own: The node that joins again made it.

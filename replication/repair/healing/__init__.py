@@ -1,6 +1,7 @@
 """Keeps enough undamaged copies of every body, on the nodes where they belong.
 
-`worker` runs the jobs: `walk` checks where all bodies are, `transfers` fetches missing bodies and
-moves misplaced ones, `leaving` copies bodies to other nodes before this one leaves, and `scrub`
-reads every body. `replication.log.core.body_placement` decides where a body belongs.
+`healing_jobs` runs the jobs: `body_checks` checks where all bodies are, `transfers` fetches missing
+bodies and moves misplaced ones, `leave_handover` copies bodies to other nodes before this one
+leaves, and `scrub` reads every body. `replication.log.core.body_placement` decides where a body
+belongs.
 """

@@ -66,7 +66,7 @@ def check_all(turn: Turn[HealingJob]) -> None:
 
 
 def fetch_known_missing(turn: Turn[HealingJob]) -> None:
-    """Fetch the bodies that were noted as missing, without a walk."""
+    """Fetch the bodies that were recorded as missing, without a walk."""
     before = transfers.pending_fetches().count()
     transfers.fetch_missing(turn)
     left = transfers.pending_fetches().count()
@@ -125,7 +125,7 @@ def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: b
 
 
 def required_action(sha256: str, size_bytes: int) -> BodyAction:
-    """Return what is to be done about a body that the index names."""
+    """Return the action required for a body that the index references."""
     if sha256 == blobs.EMPTY_SHA256:
         return BodyAction.KEEP
     own = identity.load().node_id

@@ -1,4 +1,4 @@
-"""How complete the bodies of this node are, and what a change of the members would move."""
+"""The health of this node's bodies, and previews of rebalancing."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -40,7 +40,7 @@ COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Summary:
-    """How complete the bodies of this node are.
+    """The health of this node's bodies.
 
     Attributes:
         violations: The placement requirements that are not met, as sentences.
@@ -81,7 +81,7 @@ def summary() -> Summary:
 
 
 def counts() -> dict[str, Load]:
-    """Return what was done so far, by each name of `COUNTS`."""
+    """Return the healing counters, by each name of `COUNTS`."""
     stored = {row.name: Load(row.bodies, row.size_bytes) for row in HealingCount.objects.all()}
     return {name: stored.get(name, Load()) for name in COUNTS}
 
@@ -111,7 +111,7 @@ class Preview:
 
 
 def preview(plan: Plan | None = None) -> Preview:
-    """Return what would move under another plan than the present one."""
+    """Return what would move under another plan than the current one."""
     now, factor = current_plan(), settings.RS3GW_REPLICATION_FACTOR
     after = plan or now
     shards = shard_loads()

@@ -1,4 +1,4 @@
-"""Asks other nodes which bodies they have, and sends and fetches bodies."""
+"""Queries which bodies other nodes have, and sends and fetches bodies."""
 
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
@@ -31,7 +31,7 @@ pace = RateLimiter(lambda: settings.RS3GW_HEAL_BYTES_PER_SECOND)
 
 @dataclass(frozen=True, slots=True)
 class BodyInventory:
-    """The bodies that a node has, of those that it was asked about.
+    """Which of the queried bodies a node has.
 
     Attributes:
         held: It has them durably, needs them, and is not about to drop them.
@@ -50,7 +50,7 @@ def reachable_peers() -> list[NodeInfo]:
 
 
 def fetch_inventory(node: NodeInfo, bodies: Iterable[Body]) -> BodyInventory:
-    """Ask a node which of these bodies it has; a node that does not answer has none."""
+    """Return which of these bodies a node has; none if it does not respond."""
     wanted = list(bodies)
     held: set[str] = set()
     present: set[str] = set()
@@ -78,7 +78,7 @@ def fetch(
     """Read a body from a node; return None when the bytes do not match the hash.
 
     Raises:
-        PeerError: The node does not answer, or does not have it.
+        PeerError: The node does not respond, or does not have it.
         StorageFull: There is no room for it.
         Halted: The job was paused or cancelled.
     """
@@ -98,7 +98,7 @@ def send(node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], b
     """Send a body of this node to another one; return False when it is not here any more.
 
     Raises:
-        PeerError: The node does not answer, or refuses it.
+        PeerError: The node does not respond, or refuses it.
         Halted: The job was paused or cancelled.
     """
     held = open_local(sha256)

@@ -109,7 +109,7 @@ def _history() -> LastScan:
 
 
 def _start_repair() -> None:
-    """Start to fetch the bodies that were noted as missing, unless an open job does so."""
+    """Start to fetch the bodies that were recorded as missing, unless an open job does so."""
     count = transfers.pending_fetches().count()
     if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists():
         reason = f"objects that are missing or damaged here: {count}"

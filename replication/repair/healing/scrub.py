@@ -132,7 +132,7 @@ def _scrub_body(
     read_body: Callable[[str], CheckResult | None],
     tranquility: float,
 ) -> None:
-    """Read a body and set it aside if it is damaged, then pause."""
+    """Verify a body and quarantine it if it is damaged, then pause."""
     began_at = clock.monotonic()
     reading = read_body(sha256)
     if reading is not None:

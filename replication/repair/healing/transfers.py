@@ -1,4 +1,4 @@
-"""Fetches the bodies that this node lacks, and moves away those that belong to other nodes.
+"""Fetches the bodies that this node lacks, and moves misplaced ones to other nodes.
 
 Bodies with the fewest copies are fetched first. A few threads read from other nodes into files, and
 only the thread that runs the job uses the database. It records many results in one transaction: a
@@ -195,7 +195,7 @@ def _record_outcomes(turn: Turn[HealingJob], outcomes: Sequence[FetchOutcome]) -
 
 
 def _schedule_retry(outcome: FetchOutcome) -> None:
-    """Try an item again later, with a pause that grows with each attempt."""
+    """Schedule the retry of an item, with backoff."""
     attempts = outcome.item.attempts + 1
     HealingItem.objects.filter(pk=outcome.item.pk).update(
         attempts=attempts,

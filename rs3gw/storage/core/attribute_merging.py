@@ -18,7 +18,7 @@ COMPLIANCE = "COMPLIANCE"
 
 @dataclass(frozen=True, slots=True)
 class TierMark:
-    """The value of `TIER`: where the bytes of a version are.
+    """The value of `TIER`: the location of a version's bytes.
 
     Attributes:
         move: How often the bytes were moved; the mark with the higher number wins.

@@ -1,4 +1,4 @@
-"""Which names a bucket may have: S3's rules, and the names that our own pages need."""
+"""Bucket name rules: those of S3, and the names reserved for this server's own pages."""
 
 import re
 from datetime import UTC, datetime

@@ -3,7 +3,7 @@
 A rule is a list of preferences, separated by semicolons: `region eu-west-1, us-east-1; largest`.
 The first decides, the next one where the first sees no difference, and so on. Each gives a value a
 rank that depends on that value alone, so the winner is the same in whatever order values are
-looked at, and stays the winner when a loser is taken away. Nothing is ever executed.
+compared, and stays the winner when a loser is removed. Nothing is ever executed.
 """
 
 import re

@@ -13,7 +13,7 @@ E = TypeVar("E")
 
 
 def successor(prefix: str) -> str | None:
-    """Return the least text after every text that starts with `prefix`; None when there is none."""
+    """Return the smallest string after all that start with `prefix`; None if there is none."""
     for index in range(len(prefix) - 1, -1, -1):
         point = ord(prefix[index]) + 1
         if point in _SURROGATES:

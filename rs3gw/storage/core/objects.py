@@ -143,7 +143,7 @@ class PartInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResolvedConflict:
-    """The conflict that a write has settled.
+    """The conflict that a write has resolved.
 
     Attributes:
         writes: The concurrent values that it replaced; () before it is stored.
@@ -193,7 +193,7 @@ class Entry:
         checksums: Algorithm to base64 digest, as declared or computed at upload.
         origin_node: The node that took it from its writer, and `origin_region` that node's region.
         settles: Which conflict this write ended; None for most.
-        placing: Whether it is a copy that was taken away; see `rs3gw.storage.core.placing`.
+        placing: Whether it is a copy that was removed by a rule; see `rs3gw.storage.core.placing`.
     """
 
     row_id: int | None = None
@@ -222,7 +222,7 @@ class Entry:
 
     @property
     def is_stand_in(self) -> bool:
-        """Whether it stands for another region's write; see `receiving.stand_ins`."""
+        """Whether it represents another region's write; see `receiving.stand_ins`."""
         return self.placing >= placing.STAND_IN
 
     def as_written(self) -> "Entry":

@@ -1,4 +1,4 @@
-"""Whether the rules of another region want their copy here, or have removed it.
+"""Encodes whether the rules of another region keep their copy here or have removed it.
 
 A rule may stop matching an object that it has copied, and match it again later. Removing the copy
 is not a delete: the same version may come back. So each version has a number that grows with each

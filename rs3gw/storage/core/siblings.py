@@ -1,11 +1,11 @@
-"""The state of a key is a set of siblings; who wins is a function of that set alone.
+"""The state of a key is a set of siblings; the winner is a function of that set alone.
 
 Dotted version vectors (Preguica et al. 2010): each sibling carries its own dot and the context
 its writer had seen. `join` drops what the other side has seen and replaced, and keeps the rest.
-Of a copy that a rule took away, or brought back, the set keeps what was decided last.
+Of a copy that a rule removed or restored, the set keeps the latest decision.
 Laws: joining is commutative, associative and idempotent, so nodes that received the same events
 in any order and number hold the same set. Never compare winners pairwise: with concurrent writes
-that relation is not transitive, and nodes would end up different for ever.
+that relation is not transitive, and nodes would end up different forever.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -60,7 +60,7 @@ class Sibling:
 
     @property
     def is_removed(self) -> bool:
-        """Return whether it stands for a copy that was taken away; it then reads as a delete."""
+        """Whether it is a copy that a rule has removed; it then reads as a delete."""
         return placing.is_removed(self.placing)
 
     @property
@@ -73,7 +73,7 @@ class Sibling:
         return self.is_tombstone or self.is_marker
 
     def history(self) -> VectorClock:
-        """Return all that this value follows, itself included."""
+        """Return the causal history of this value, itself included."""
         return self.context.with_dot(self.stamp.actor, self.stamp.seq)
 
 
@@ -108,7 +108,7 @@ class ConcurrentWinner:
 
 
 def key_context(siblings: Iterable[Sibling]) -> VectorClock:
-    """Return everything that a set has seen: what a new write here would follow."""
+    """Return the causal context of a set, which a new local write would follow."""
     seen: dict[int, int] = {}
     for sibling in siblings:
         for actor, seq in (*sibling.context.items(), (sibling.stamp.actor, sibling.stamp.seq)):
@@ -185,7 +185,7 @@ def conflicting_values(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
 
 
 def winner(siblings: Iterable[Sibling], pick: PickWinner = last_write) -> Sibling | None:
-    """Return the value of one version that counts, None when there is none.
+    """Return the winning value of one version; None if there is none.
 
     Args:
         siblings: All values of the version.
@@ -212,8 +212,8 @@ def _without_removed_copies(siblings: Iterable[Sibling]) -> list[Sibling]:
 def latest(siblings: Iterable[Sibling], pick: PickWinner = last_write) -> Sibling | None:
     """Return the value of a key, with all its versions, that readers see without a version id.
 
-    A version whose winner is a tombstone was deleted and steps back behind those that were not;
-    where all were deleted, the newest tombstone is returned. `pick` is asked only where versions
+    A version whose winner is a tombstone was deleted and ranks below those that were not;
+    where all were deleted, the newest tombstone is returned. `pick` is called only where versions
     are concurrent.
     """
     versions: dict[str, list[Sibling]] = {}
@@ -229,7 +229,7 @@ def latest(siblings: Iterable[Sibling], pick: PickWinner = last_write) -> Siblin
 def concurrent_winner(
     siblings: Sequence[Sibling], change: Sibling, pick: PickWinner = last_write
 ) -> ConcurrentWinner | None:
-    """Return what readers see of a key instead of a change that is in its set.
+    """Return the concurrent value that readers see instead of a change in the key's set.
 
     None if they see the change, or a write that follows it.
 
