@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parent.parent
 EMPTY = re.compile(r"\{\}|\[\]|set\(\)|(defaultdict|WeakSet|deque|shared_state\.in_supervisor)\(")
 NOT_RESET = {
     "filled once, at the start": """
-        auth._resolvers commands.remote declarations._declarations env._of_region env._readings
+        auth._resolvers commands.remote declarations._declarations env._region_values env._readings
         hooks.gossip_sections hooks.on_leaving pages.registered process_state._resets
         registers._scopes search._finders shared_state._objects turns.kinds
     """,

@@ -54,7 +54,7 @@ class Client:
         secure = [HTTPSHandler(context=_tls_context(ca_file))] if parts.scheme == "https" else []
         self._opener = build_opener(_NoRedirects, *secure)
 
-    def request(
+    def send(
         self,
         method: str,
         path: str,

@@ -150,13 +150,13 @@ def _print(response: Any, lines: Callable[[Any], Iterable[str]]) -> None:
 def _all_pages(client: Client, operation: Operation, filters: Mapping[str, Any]) -> Any:
     """Return the rows of a list; with a `limit`, only that many."""
     query: Mapping[str, Any] = {"limit": ROWS, **filters}
-    response = client.request("GET", operation.path, query=query)
+    response = client.send("GET", operation.path, query=query)
     if not isinstance(response, Mapping) or "next" not in response:
         return response
     rows, limit = response["results"], filters.get("limit")
     while response["next"] and (limit is None or len(rows) < limit):
         query = dict(parse_qsl(urlsplit(response["next"]).query))
-        response = client.request("GET", operation.path, query=query)
+        response = client.send("GET", operation.path, query=query)
         rows += response["results"]
     return rows[:limit]
 
@@ -208,9 +208,9 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
     for name in operation.in_path():
         path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
     if operation.method == "GET":
-        response = client.request("GET", path, query=fields)
+        response = client.send("GET", path, query=fields)
     else:
-        response = client.request(operation.method, path, body=fields)
+        response = client.send(operation.method, path, body=fields)
     special = {"trace": printing.trace, "explain": printing.explanation}
     _print(response, special.get(operation.command, printing.field_lines))
 
@@ -292,7 +292,7 @@ def _resolve(conflict: str, keep: str, others_to: str, **many: str) -> None:
         path, body = f"{quote(conflict, safe='')}/keep", {"write": keep, "others_to": others_to}
     else:
         path, body = "settle", {**many, "rule": keep}
-    response = _client().request("POST", f"/api/conflicts/{path}/", body=body)
+    response = _client().send("POST", f"/api/conflicts/{path}/", body=body)
     _print(response, printing.field_lines)
     if response.get("failed"):
         click.get_current_context().exit(1)
@@ -310,9 +310,9 @@ _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _print(_client().request("GET", "/api/config/"), printing.field_lines)
+        _print(_client().send("GET", "/api/config/"), printing.field_lines)
         return
-    text = _client().request("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
+    text = _client().send("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
     with click.open_file(output or "-", "wb") as target:
         target.write(text)
 
@@ -321,7 +321,7 @@ def _export(output: str | None) -> None:
 def _plan(file: BinaryIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _read_file(file), "prune": prune}
-    response = _client().request("POST", "/api/config/plan/", body=wanted)
+    response = _client().send("POST", "/api/config/plan/", body=wanted)
     _print(response, printing.plan)
     if response["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
@@ -332,7 +332,7 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
     client = _client()
     wanted = {"configuration": _read_file(file), "prune": prune}
-    plan = client.request("POST", "/api/config/plan/", body=wanted)
+    plan = client.send("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
         _print(plan, printing.plan)
     if plan["changes"] and not yes:
@@ -347,7 +347,7 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     ]
     names = [value["after"] for value in named if value and value["after"]]
     secrets = {name: secret for name in names if (secret := env.raw(name))}
-    response = client.request("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
+    response = client.send("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
     if not _is_json() and response["changes"] != plan["changes"]:
         click.echo("The region changed in the meantime. These changes were applied:")
         _print(response, printing.plan)
@@ -367,12 +367,12 @@ def _login(user: str) -> None:
     label = f"rs3gw on {platform.node()}"[:LABEL_CHARS_MAX]
     body = {"username": user, "password": _read_secret("Password"), "name": label}
     try:
-        response = client.request("POST", "/api/token/", body=body)
+        response = client.send("POST", "/api/token/", body=body)
     except RemoteError as error:
         if error.code != "SecondFactorNeeded":
             raise
         body["code"] = _read_secret("Code of the second factor")
-        response = client.request("POST", "/api/token/", body=body)
+        response = client.send("POST", "/api/token/", body=body)
     try:
         write_durably(Path(file), response["token"])
     except OSError as error:
@@ -395,7 +395,7 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
     values = dict(_parse_field(field) for field in fields)
     is_query = method == "GET" or data is not None
-    response = _client().request(
+    response = _client().send(
         method,
         quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~"),
         query=values if is_query else None,
@@ -411,7 +411,7 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
 @_subcommand_of(remote, click.Argument(["word"], default=""))
 def _routes(word: str) -> None:
     """List the requests for `rs3gw api`; with a word, only those that contain it."""
-    paths = _client().request("GET", "/api/schema/", query={"format": "json"})["paths"]
+    paths = _client().send("GET", "/api/schema/", query={"format": "json"})["paths"]
     rows = [
         {"method": method.upper(), "path": path, "does": spec.get("description", "").split("\n")[0]}
         for path, methods in paths.items()

@@ -22,8 +22,8 @@ from rs3gw.common.text_files import BOM, decode_text
 _CLIENT_VARIABLES = ("RS3GW_URL", "RS3GW_TOKEN")
 _KUBERNETES_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
 
-Params = ParamSpec("Asked")
-Result = TypeVar("Read")
+Params = ParamSpec("Params")
+Result = TypeVar("Result")
 Number = TypeVar("Number", int, float)
 
 

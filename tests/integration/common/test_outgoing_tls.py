@@ -142,7 +142,7 @@ def other_region(port, _):
 
 def remote(port, _, ca_file=""):
     url = f"https://127.0.0.1:{port}"
-    Client(url, token="", ca_file=ca_file, timeout_seconds=5).request("GET", "/")
+    Client(url, token="", ca_file=ca_file, timeout_seconds=5).send("GET", "/")
 
 
 # These tell a person why they failed.

@@ -63,7 +63,7 @@ def sent(monkeypatch):
         requests.append((path, body if query is None else query))
         return {"results": [], "drills": []}
 
-    monkeypatch.setattr(Client, "request", ask)
+    monkeypatch.setattr(Client, "send", ask)
     return requests
 
 
@@ -124,7 +124,7 @@ def with_url(api, monkeypatch):
         result = CliRunner().invoke(remote, [*words, *ELSEWHERE], catch_exceptions=False)
         assert result.exit_code == 0, result.output
 
-    monkeypatch.setattr(Client, "request", ask)
+    monkeypatch.setattr(Client, "send", ask)
     return run
 
 
