@@ -102,7 +102,7 @@ def test_part_with_customer_key_is_refused_unless_upload_uses_sse_c(how, monkeyp
     class NoSettings:
         texts = {}
 
-    monkeypatch.setattr(encryption.bucket_settings, "of", lambda bucket: NoSettings)
+    monkeypatch.setattr(encryption.bucket_settings, "for_bucket", lambda bucket: NoSettings)
     sealing = begin_encryption(how)
     assert encryption.part_key(sealing.description, {}) == sealing.data_key
     with refused("InvalidRequest", "did not request encryption"):

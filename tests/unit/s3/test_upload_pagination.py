@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication import log
 from rs3gw.s3.objects import multipart
 from rs3gw.storage.core import key_order
 
@@ -38,7 +37,7 @@ def fill(monkeypatch):
     monkeypatch.setattr(multipart, "PAGE_MAX", BATCH)
 
     def run(uploads, limit, key_marker="", id_marker=""):
-        monkeypatch.setattr(log.multipart_uploads, "gather_uploads", uploads.gather)
+        monkeypatch.setattr(multipart.multipart_uploads, "gather_uploads", uploads.gather)
         page = key_order.Page(keys_max=limit)
         multipart._fill_page(None, page, "", "/", key_marker, id_marker)
         return page
