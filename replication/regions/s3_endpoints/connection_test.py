@@ -84,7 +84,7 @@ class BucketChecks(FeatureTests):
             return f"{self._bucket} is there"
         if not self._connection.creates_buckets:
             raise CheckFailed(f"{self._bucket} is missing and may not be created")
-        location = endpoint_connection._create_in_accepted_location(self._connection, self._bucket)
+        location = endpoint_connection.create_in_accepted_location(self._connection, self._bucket)
         self._has_made_bucket = True
         return f"{self._bucket} can be created" + (f" in {location}" if location else "")
 

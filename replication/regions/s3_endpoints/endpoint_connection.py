@@ -130,7 +130,7 @@ def run_with_bucket_creation(remote: RemoteKey, source: Bucket, attempt: Callabl
 
 def create_bucket(connection: Connection, name: str, source: Bucket) -> None:
     """Create a remote bucket, with versioning if its source has that."""
-    _create_in_accepted_location(connection, name)
+    create_in_accepted_location(connection, name)
     if source.versioning == "Enabled":
         # An endpoint without versioning still accepts objects; the connection test warns about it.
         with contextlib.suppress(ClientError):
@@ -139,7 +139,7 @@ def create_bucket(connection: Connection, name: str, source: Bucket) -> None:
             )
 
 
-def _create_in_accepted_location(connection: Connection, name: str) -> str:
+def create_in_accepted_location(connection: Connection, name: str) -> str:
     """Create a bucket in a location that the endpoint accepts; return that, "" for none.
 
     Raises:

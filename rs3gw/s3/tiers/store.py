@@ -51,7 +51,7 @@ class EndpointStore:
             if self._connection.creates_buckets and not endpoint_connection.bucket_exists(
                 self._connection, name
             ):
-                endpoint_connection._create_in_accepted_location(self._connection, name)
+                endpoint_connection.create_in_accepted_location(self._connection, name)
             try:
                 versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
             except ClientError as error:
