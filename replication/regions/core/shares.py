@@ -107,6 +107,8 @@ class Share(StrEnum):
     REGIONS = "regions"
     RULES = "rules"
     FAILOVER = "failover"
+    PEOPLE = "people"
+    TARGETS = "targets"
 
 
 MEANINGS: Mapping[Share, str] = {
@@ -115,7 +117,12 @@ MEANINGS: Mapping[Share, str] = {
     Share.RULES: "bucket rules; their destination regions must be shared too",
     Share.FAILOVER: "either region may run drills, and make itself the main site of buckets that "
     "are copied between the two; the other one then holds their writes",
+    Share.PEOPLE: "people who log in to the admin, with their passwords, roles, second factors "
+    "and API tokens",
+    Share.TARGETS: "notification targets, with their secrets",
 }
+# What both regions of a mirror share.
+MIRROR_SHARES = frozenset({Share.USERS, Share.PEOPLE, Share.TARGETS, Share.FAILOVER})
 SCOPES = {
     "s3_policy": Share.USERS,
     "s3_group": Share.USERS,
