@@ -17,17 +17,18 @@ NOT_RESET = {
         registers._scopes search._finders shared_state._objects turns.kinds
     """,
     "the same for every node": """
-        background.prepare build_info.commit effective_settings._manual form_upload._form_slots
+        background.prepare build_info.commit effective_settings._load_manual form_upload._form_slots
         known_fields._operations typed_values.zone_names
     """,
     "threads, locks, buffers and connections": """
         catch_up._monitor channel.buffers database._observer database._own
         feature_detection._detection_locks file_sums._buffer peer_threads.threads
-        postgresql_session._configured process_metrics._wakers quorum_writes.pusher spans.exporter
+        postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
+        spans.exporter
         status_socket._own_socket worker_wakeup.notifier
     """,
     "work in progress, which removes its own entry": """
-        delivery._turns lanes._in_use large_transfers._sending link_breakers._probing
+        delivery._running lanes._in_use large_transfers._sending link_breakers._probing
         supervision._threads
     """,
     "about the process's own log and metrics": """
