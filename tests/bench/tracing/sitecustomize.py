@@ -36,7 +36,9 @@ DOORS = {
     ("rs3gw/server/app.py", "app"): _request,
     ("rs3gw/server/app.py", "peer_view"): lambda scope: "peer " + scope["request"].path,
     ("rs3gw/storage/commit.py", "_commit_group"): lambda scope: _commit(),
-    ("replication/log/sending/event_transport.py", "exchange"): lambda scope: "event sent",
+    ("replication/log/sending/event_transport.py", "send_bodies_and_batch"): lambda scope: (
+        "event sent"
+    ),
 }
 
 

@@ -68,7 +68,7 @@ class Outage:
 
     Attributes:
         has_majority: Whether the rest still form a majority.
-        refusing: Buckets that refuse writes, and those that do so only for a while.
+        refusing: Buckets that refuse writes until a member is back.
         degrading: Buckets that refuse writes at first and accept them after
             `degrade_after_seconds`.
         single: Bodies of which one copy is left.

@@ -74,7 +74,7 @@ def test_listing_without_quorum_reads_contacts_no_peer(others, bucket):
 
 def test_catch_up_response_is_empty_when_digests_match(region, bucket):
     region.arrive(bucket, "k", WRITER, 3)
-    own = catch_up.selectors.applied()
+    own = catch_up.selectors.applied_ranges()
 
     assert catch_up.applied_ranges_response(catch_up.digest_of(own)) == {}
     assert catch_up.applied_ranges_response("")[str(WRITER)] == [0, ((3, 3),)]

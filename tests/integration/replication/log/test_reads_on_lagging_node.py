@@ -91,7 +91,7 @@ def test_peer_queries_stop_once_node_catches_up(region, others, bucket, monkeypa
 def test_joining_node_always_queries_peers(region, others, bucket):
     is_up_to_date()
     Node.objects.filter(is_self=True).update(state="joining")
-    read_repair.cluster_selectors.forget()
+    read_repair.cluster_selectors.invalidate_cache()
     read_repair.fetch_missing_key(bucket, "none")
     assert others.asked == 1
 

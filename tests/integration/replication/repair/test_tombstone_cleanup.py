@@ -101,7 +101,7 @@ def test_frontier_report_from_replaced_disk_is_ignored(region, bucket):
     peer.actor = THIRD
     peer.save()
     assert upkeep() == 0
-    assert log_and_tombstone_cleanup.progress.forget_former_members() == 1
+    assert log_and_tombstone_cleanup.member_progress.forget_former_members() == 1
 
 
 def test_tombstones_are_kept_while_a_node_joins(region, bucket):
