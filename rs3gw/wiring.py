@@ -132,6 +132,8 @@ def _connect_log() -> None:
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
+    region_hooks.mirror_holds.connect(mirror_terms.mirror_holds)
+    region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     region_hooks.gate.connect(Gate)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)

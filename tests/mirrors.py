@@ -4,6 +4,8 @@ from typing import Any
 
 from replication.log.writes.register_writes import put_register
 from replication.regions import mirror_terms
+from replication.regions.failover import main_sites
+from replication.regions.failover.core import Decision, Phase
 from replication.regions.mirror_terms import Mirror
 from rs3gw.common import clock
 
@@ -13,3 +15,14 @@ def activate_mirror(region: str, *, origin: str, **terms: Any) -> Mirror:
     mirror = Mirror(region=region, origin=origin, **{"since_ms": clock.now_ms(), **terms})
     put_register(scope=mirror_terms.SCOPE, name=region, value=mirror.to_json(), author="test")
     return mirror
+
+
+def fail_over(region: str, *, main: str) -> None:
+    """Record on this node that a fail-over of the mirror with `region` has made `main` main."""
+    mirror = mirror_terms.active_with(region)
+    assert mirror is not None
+    name = mirror_terms.decision_name(mirror)
+    known = main_sites.find(region, name)
+    at_ms = known.at_ms + 1 if known else clock.now_ms()
+    decision = Decision(bucket=name, other_bucket=name, main=main, at_ms=at_ms, phase=Phase.DONE)
+    main_sites.record_decisions(region, [decision])

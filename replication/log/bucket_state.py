@@ -7,6 +7,7 @@ with the same buckets. `create_seq` is 0 while only the delete of a generation h
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass
 from functools import partial
 from uuid import UUID
@@ -314,13 +315,15 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
         generation for generation in family.incarnations if not rows[generation].delete_hlc
     ]
     shown_name = family.name if family.standing == FamilyState.RENAMED else name
+    shown = copy(home)
+    shown.name = shown_name
     # The settings may change with the generations that count.
     Bucket.objects.filter(pk=home.pk).update(
         name=shown_name,
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        writes_held_for=write_holds.holding_region(shown_name, family.owner),
+        writes_held_for=write_holds.in_effect(shown, family.owner),
         **registers.bucket_row_columns(
             [f"bucket:{generation}" for generation in undeleted or [family.home]]
         ),

@@ -20,12 +20,25 @@ class WritesHeld(WriteRefused):
 
     code = "ServiceUnavailable"
 
-    def __init__(self, main_site: str) -> None:
+    def __init__(self, main_site: str, message: str = "") -> None:
         super().__init__(
-            f"Writes to this bucket are held in this region, because its main site is {main_site}. "
-            "Nothing was stored. Send the request there."
+            message
+            or "This region refuses writes to this bucket, because its main region is "
+            f"{main_site}. Nothing was stored. Send the request there."
         )
         self.headers = {"x-rs3gw-main-site": main_site}
+
+
+class CreationRefused(WritesHeld):
+    """A standby does not create a bucket whose name its mirror covers."""
+
+    def __init__(self, bucket_name: str, main_site: str) -> None:
+        super().__init__(
+            main_site,
+            f"This region is the standby of {main_site}. Create {bucket_name} in {main_site}, and "
+            "it is copied here. To have it only here, add its name to the mirror's exclude "
+            "patterns first.",
+        )
 
 
 class ReadRefused(Rs3gwError):

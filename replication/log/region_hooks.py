@@ -40,4 +40,8 @@ shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
 start_resync: Slot[[str], object] = Slot()
 # The secrets that a region may sign and encrypt with.
 accepted_secrets: Slot[[str], Sequence[str]] = Slot()
+# Returns a function of a bucket and its own write hold, which gives the hold that is in effect.
+mirror_holds: Slot[[], Callable[[Bucket, str], str]] = Slot()
+# Raises an error if a bucket of this name must be created in another region.
+check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()

@@ -1,20 +1,27 @@
-"""Refuses writes to a bucket in this region while another region is its main site.
+"""Refuses writes to a bucket in this region while another region is its main region.
 
 A hold is a register under the bucket's name, and applies to the buckets of the account that had the
-name then. Every write needs it, so the bucket's row has a copy: `Bucket.writes_held_for`. Changes
-that arrive from other regions are not held.
+name then. The buckets of a mirror need none: their hold follows from the mirror. Every write needs
+the result, so the bucket's row has it: `Bucket.writes_held_for`. Changes that arrive from other
+regions are not refused.
 """
+
+from collections import defaultdict
+from collections.abc import Callable
 
 from django.db.models import F
 
-from replication.log import bucket_owners, registers
+from replication.log import bucket_owners, region_hooks, registers
 from rs3gw.storage.models import Bucket
 
 SCOPE = "write-hold"
+HoldOf = Callable[[Bucket, str], str]
+UPDATE_ROWS = 900
+_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
 
 
 def holding_region(bucket_name: str, owner: str | None = None) -> str:
-    """Return the region that accepts a bucket's writes instead of this one; "" if none does.
+    """Return the region that a bucket's own hold names; "" if it has none.
 
     Args:
         owner: The owner of the bucket; by default of the one that has the name now.
@@ -33,8 +40,31 @@ def _region_from_register(
     return region if owner is None or held_owner in ("", owner) else ""
 
 
+def in_effect(bucket: Bucket, owner: str) -> str:
+    """Return the region that accepts a bucket's writes instead of this one; "" if none does."""
+    return region_hooks.mirror_holds()(bucket, holding_region(bucket.name, owner))
+
+
 def apply_hold(bucket_name: str, value: registers.Value) -> None:
-    Bucket.objects.filter(name=bucket_name).update(
-        writes_held_for=_region_from_register(value, bucket_name),
-        settings_revision=F("settings_revision") + 1,
+    own_hold, hold_of = _region_from_register(value, bucket_name), region_hooks.mirror_holds()
+    for bucket in Bucket.objects.filter(name=bucket_name):
+        _set_hold([bucket.pk], hold_of(bucket, own_hold))
+
+
+def update_buckets() -> None:
+    """Bring the rows of all buckets up to date; this writes only those that change."""
+    hold_of, own_holds = region_hooks.mirror_holds(), registers.read_all([SCOPE])
+    changed: dict[str, list[int]] = defaultdict(list)
+    for bucket in Bucket.objects.filter(alias_of=None).only(*_COLUMNS).order_by():
+        own_hold = _region_from_register(own_holds.get(bucket.name), bucket.name, bucket.owner)
+        if (region := hold_of(bucket, own_hold)) != bucket.writes_held_for:
+            changed[region].append(bucket.pk)
+    for region, keys in changed.items():
+        for start in range(0, len(keys), UPDATE_ROWS):
+            _set_hold(keys[start : start + UPDATE_ROWS], region)
+
+
+def _set_hold(keys: list[int], region: str) -> None:
+    Bucket.objects.filter(pk__in=keys).update(
+        writes_held_for=region, settings_revision=F("settings_revision") + 1
     )

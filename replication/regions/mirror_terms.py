@@ -4,17 +4,41 @@ Each is a register under the other region's name. `replication.regions.mirrors` 
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.log import registers
-from replication.regions.core.mirror_agreement import WRITES_BOTH, WRITES_MAIN, Mirror, parse_mirror
+from replication.log import registers, write_holds
+from replication.log.errors import CreationRefused
+from replication.models import Register
+from replication.regions.core.mirror_agreement import (
+    MIRROR_DECISION_PREFIX,
+    WRITES_BOTH,
+    WRITES_MAIN,
+    Mirror,
+    parse_mirror,
+)
 from rs3gw.common import cache
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
 SCOPE = "mirror"
+DECISION_SCOPE = "main-site"
+
+
+@dataclass(frozen=True, slots=True)
+class _Roles:
+    """What the latest fail-over of a mirror has decided.
+
+    Attributes:
+        next_main: The region to which a planned fail-over is handing the writes over, or "".
+        is_moving: Whether a fail-over has begun, and the old main region may have more to send.
+    """
+
+    main: str
+    next_main: str = ""
+    is_moving: bool = False
 
 
 def define_registers() -> None:
@@ -22,7 +46,13 @@ def define_registers() -> None:
 
 
 def _apply(region: str, value: registers.Value) -> None:
+    apply_change()
+
+
+def apply_change() -> None:
+    """Follow a change of a mirror or of its main region, in the transaction of that change."""
     cache.invalidate()
+    write_holds.update_buckets()
 
 
 def active() -> Sequence[Mirror]:
@@ -32,6 +62,10 @@ def active() -> Sequence[Mirror]:
 
 @cache.cached
 def _stored(_: str) -> Sequence[Mirror]:
+    return _read()
+
+
+def _read() -> Sequence[Mirror]:
     values = registers.read_all([SCOPE])
     return tuple(parse_mirror(region, values[region]) for region in sorted(values))
 
@@ -42,7 +76,77 @@ def active_with(region: str) -> Mirror | None:
 
 def main_region(mirror: Mirror) -> str:
     """Return the mirror's main region: its origin, until a fail-over of the whole mirror."""
-    return mirror.origin
+    return _cached_roles(mirror).main
+
+
+def sends_all_buckets(mirror: Mirror) -> bool:
+    """Return whether this region needs a rule for each bucket of a mirror, also for its copies."""
+    roles = _cached_roles(mirror)
+    return mirror.writes == WRITES_BOTH or roles.main == settings.RS3GW_REGION or roles.is_moving
+
+
+def decision_name(mirror: Mirror) -> str:
+    """Return the name that stands for a whole mirror in the decisions and reports of fail-overs."""
+    return f"{MIRROR_DECISION_PREFIX}{mirror.mirror_id}"
+
+
+def _register_name(mirror: Mirror) -> str:
+    return f"{mirror.region}/{decision_name(mirror)}"
+
+
+def _cached_roles(mirror: Mirror) -> _Roles:
+    return _roles(mirror, _stored_decisions("").get(_register_name(mirror)))
+
+
+@cache.cached
+def _stored_decisions(_: str) -> dict[str, registers.Value]:
+    names = [_register_name(mirror) for mirror in _read()]
+    rows = Register.objects.filter(scope=DECISION_SCOPE, name__in=names, is_deleted=False)
+    return dict(rows.values_list("name", "value"))
+
+
+def _roles(mirror: Mirror, decision: registers.Value) -> _Roles:
+    if decision is None:
+        return _Roles(mirror.origin)
+    main = str(decision["current_main"]) or mirror.origin
+    return _Roles(main, str(decision["next_main"]), bool(decision["is_moving"]))
+
+
+def _refusing() -> list[tuple[Mirror, bool]]:
+    """Return each mirror, and whether this region refuses its writes.
+
+    This runs in transactions, for which another thread may have cached an outdated value.
+    """
+    found = []
+    for mirror in _read():
+        roles = _roles(mirror, registers.read(DECISION_SCOPE, _register_name(mirror)))
+        is_standby = roles.main == mirror.region and mirror.writes == WRITES_MAIN
+        found.append((mirror, is_standby or roles.next_main == mirror.region))
+    return found
+
+
+def mirror_holds() -> write_holds.HoldOf:
+    """Return a function that gives the region to which a bucket's writes must go instead."""
+    refusing = _refusing()
+
+    def hold_of(bucket: Bucket, own_hold: str) -> str:
+        for mirror, refuses in refusing:
+            if has_bucket(mirror, bucket):
+                if refuses:
+                    return mirror.region
+                if own_hold == mirror.region:
+                    # The mirror replaces an earlier fail-over of this single bucket.
+                    own_hold = ""
+        return own_hold
+
+    return hold_of
+
+
+def check_new_bucket(name: str) -> None:
+    """Raise `CreationRefused` if a bucket of this name must be created in another region."""
+    for mirror, refuses in _refusing():
+        if refuses and mirror.covers(name):
+            raise CreationRefused(name, mirror.region)
 
 
 def has_bucket(mirror: Mirror, bucket: Bucket) -> bool:

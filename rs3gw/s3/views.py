@@ -10,8 +10,9 @@ from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.log.core.backpressure import decide_backpressure
-from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
+from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused, WritesHeld
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
+from replication.regions import mirror_terms
 from replication.repair import catch_up, index_repair
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
@@ -113,7 +114,7 @@ def _repair_and_retry(request: S3Request, operation: str, damage: EntryDamaged) 
     return _run_operation(request, operation)
 
 
-def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:
+def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:  # noqa: C901
     is_read, key = request.method in routes.READS, request.target.key
     # Before anything else: access keys and policies too may have changed while this node was down.
     if is_read and not catch_up.wait_until_caught_up() and not key:
@@ -148,9 +149,18 @@ def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:
         ignored_headers.count_ignored(ignored)
     if operation in WRITES:
         apply_backpressure(request, operation)
+    elif not (is_read or key) and operation not in ("CreateBucket", "PostObject"):
+        _refuse_change_at_standby(request)
     run = OPERATIONS[operation]
     notifies = operation in notifications.NOTIFYING_OPERATIONS and request.bucket.notification
     return notifications.run_with_notifications(request, run) if notifies else run(request)
+
+
+def _refuse_change_at_standby(request: S3Request) -> None:
+    """Refuse to delete a mirror's bucket or change its settings while its writes are refused."""
+    bucket = request.bucket
+    if bucket.writes_held_for and mirror_terms.mirrors_of(bucket):
+        raise WritesHeld(bucket.writes_held_for)
 
 
 def _check_query(request: S3Request) -> None:

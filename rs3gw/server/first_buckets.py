@@ -5,7 +5,7 @@ import threading
 
 from django.conf import settings
 
-from replication.log.errors import WriteIndeterminate, WriteRefused
+from replication.log.errors import CreationRefused, WriteIndeterminate, WriteRefused
 from replication.log.writes import bucket_writes
 from rs3gw.common import clock, shared_state, stopping
 from rs3gw.common.database import release_connections
@@ -54,6 +54,8 @@ def _try_create(name: str) -> bool:
     """Create a bucket unless it exists; return False if the node cannot write yet."""
     try:
         bucket_writes.create_bucket(name=name)
+    except CreationRefused:
+        logger.info("bucket %s was not created: this region is a standby", name)
     except WriteRefused:
         return False
     except (BucketAlreadyOwnedByYou, BucketAlreadyExists):

@@ -85,7 +85,7 @@ class Sites:
             self.wait(lambda n=node: self.rules_on(n) == [n["region"] == main], "the rules turn")
         for node in self.cluster.nodes:
             if node["region"] != main:
-                with pytest.raises(ClientError, match=f"main site is {main}"):
+                with pytest.raises(ClientError, match=f"main region is {main}"):
                     self.write(node, "refused")
             self.wait(lambda n=node: self.content(n) == self.promised, "0 keys are different")
 

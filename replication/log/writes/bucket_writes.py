@@ -14,7 +14,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Scope
-from replication.log import bucket_state, event_log, notification_hooks, registers
+from replication.log import bucket_state, event_log, notification_hooks, region_hooks, registers
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency_levels import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
@@ -57,6 +57,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
     Raises:
         BucketAlreadyOwnedByYou, BucketAlreadyExists: The name is in use.
         InvalidBucketName: New buckets cannot have this name.
+        CreationRefused: This region is the standby of a mirror that covers the name.
     """
     write_modes.preflight()
     shard = clock_shards.shard_of(name, "")
@@ -69,6 +70,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
         problem = check_new_bucket_name(name)
         if problem:
             raise InvalidBucketName(problem)
+        region_hooks.check_new_bucket(name)
         bucket = bucket_state.apply_create(
             name=name,
             incarnation=str(uuid4()),

@@ -13,6 +13,8 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 
 WRITES_MAIN = "main"
 WRITES_BOTH = "both"
+# A mirror's fail-over is decided like that of a bucket, under a name that no bucket can have.
+MIRROR_DECISION_PREFIX = "*"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

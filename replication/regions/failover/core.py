@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Any, TypeVar, get_origin
 
 from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.mirror_agreement import MIRROR_DECISION_PREFIX
 
 T = TypeVar("T")
 HOLD_SECONDS = 120
@@ -67,6 +68,19 @@ class Decision:
         return self.main if self.phase in (Phase.SWITCHED, Phase.DONE) else self.former
 
     @property
+    def next_main(self) -> str:
+        """The new main region while the old one refuses writes to hand them over, else ""."""
+        return self.main if self.phase in (Phase.HOLDING, Phase.DRAINED) else ""
+
+    @property
+    def is_finished(self) -> bool:
+        return self.phase in (Phase.DONE, Phase.CANCELLED)
+
+    @property
+    def is_of_mirror(self) -> bool:
+        return is_mirror_name(self.bucket)
+
+    @property
     def mixes_drill_and_bucket(self) -> bool:
         """Whether it connects a drill's bucket with another one, which no drill does."""
         names = {self.bucket, self.other_bucket}
@@ -74,8 +88,12 @@ class Decision:
 
     def holds(self, region: str) -> bool:
         """Return whether a region must refuse writes."""
-        hands_over = self.phase in (Phase.HOLDING, Phase.DRAINED) and self.main != region
-        return hands_over or self.current_main not in ("", region)
+        return not {self.next_main, self.current_main} <= {"", region}
+
+
+def is_mirror_name(name: str) -> bool:
+    """Return whether a decision or report of this name is about a whole mirror."""
+    return name.startswith(MIRROR_DECISION_PREFIX)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

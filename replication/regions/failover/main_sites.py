@@ -15,21 +15,34 @@ from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log import bucket_owners, registers, write_holds
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import pairing_keys
+from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.shares import Share
-from replication.regions.failover.core import BucketReport, Decision, Phase, parse
+from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name, parse
 from replication.regions.rules import rule_writes
 from replication.regions.serving import allowed_buckets
 
-SCOPE = "main-site"
+SCOPE = mirror_terms.DECISION_SCOPE
 # Rules that are off only because another region is the main site.
 STANDBY_SCOPE = "standby-rule"
 AUTHOR = "fail-over"
 
 
 def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: None, keeps=_outranks)
+    registers.define(SCOPE, _apply_register, keeps=_outranks)
     registers.define(STANDBY_SCOPE, lambda *_: None)
+
+
+def _apply_register(name: str, _: registers.Value) -> None:
+    if is_mirror_name(name.partition("/")[2]):
+        mirror_terms.apply_change()
+
+
+def _to_json(decision: Decision) -> dict[str, object]:
+    if not decision.is_of_mirror:
+        return asdict(decision)
+    # `mirror_terms` reads these without knowing the steps of a fail-over.
+    roles = {"current_main": decision.current_main, "next_main": decision.next_main}
+    return {**asdict(decision), **roles, "is_moving": not decision.is_finished}
 
 
 def _outranks(current: registers.Value, new: registers.Value) -> bool:
@@ -76,7 +89,7 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
             if one.bucket not in known and registers.read(SCOPE, name):
                 # The decision about another account's bucket must not outrank this one.
                 delete_register(scope=SCOPE, name=name, author=AUTHOR)
-            put_register(scope=SCOPE, name=name, value=asdict(one), author=one.author)
+            put_register(scope=SCOPE, name=name, value=_to_json(one), author=one.author)
             _apply_decision(region, one)
 
 
@@ -97,6 +110,9 @@ def delete_decision(region: str, bucket: str) -> None:
 
 
 def _apply_decision(region: str, decision: Decision) -> None:
+    if decision.is_of_mirror:
+        # The holds and rules of a mirror follow from the decision itself.
+        return
     is_held = decision.holds(settings.RS3GW_REGION)
     if not is_held and not decision.is_under_way:
         _end_standby(region, decision.bucket, keeps_new=decision.phase is not Phase.CANCELLED)

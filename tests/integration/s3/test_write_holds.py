@@ -1,14 +1,22 @@
 """A bucket whose main site is another region serves reads and refuses writes."""
 
+from uuid import uuid4
+
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.log import write_holds
+from replication.log import bucket_state, write_holds
 from replication.log.errors import WritesHeld
 from replication.log.writes import object_writes
 from replication.log.writes.register_writes import delete_register, put_register
+from replication.regions import mirror_terms
+from rs3gw.common import clock, hlc
 from rs3gw.storage import clock_shards, selectors
+from rs3gw.storage.core.siblings import Stamp
 from tests.integration.s3.in_process import client_of_views
+from tests.mirrors import activate_mirror, fail_over
+
+MAIN = "eu-west-1"
 
 
 @pytest.fixture
@@ -35,7 +43,7 @@ def hold(bucket="held"):
 )
 def test_write_is_refused_until_write_hold_is_removed(s3, operation, more):
     hold()
-    with pytest.raises(ClientError, match=r"ServiceUnavailable.*main site is eu-west-1"):
+    with pytest.raises(ClientError, match=r"ServiceUnavailable.*main region is eu-west-1"):
         getattr(s3, operation)(Bucket="held", Key="a", **more)
     assert s3.get_object(Bucket="held", Key="a")["Body"].read() == b"text"
     delete_register(scope=write_holds.SCOPE, name="held")
@@ -57,3 +65,73 @@ def test_write_hold_applies_to_bucket_created_later(s3):
     hold("later")
     s3.create_bucket(Bucket="later")
     assert selectors.get_bucket("later").writes_held_for == "eu-west-1"
+
+
+def receive_copy(name):
+    stamp = Stamp(256, 1, hlc.pack(clock.now_ms()))
+    bucket_state.apply_create(
+        name=name, incarnation=str(uuid4()), owner="root", region=MAIN, stamp=stamp
+    )
+
+
+def held():
+    return {one.name for one in selectors.list_buckets("root") if one.writes_held_for == MAIN}
+
+
+def test_standby_refuses_writes_to_present_and_future_copies_only(s3):
+    receive_copy("earlier")
+    activate_mirror(MAIN, origin=MAIN, exclude=("tmp-*",), since_ms=clock.now_ms() + 1)
+    receive_copy("later")
+    receive_copy("tmp-left-out")
+    assert held() == {"earlier", "later"}
+    with pytest.raises(ClientError, match="ServiceUnavailable") as refusal:
+        s3.put_object(Bucket="later", Key="a", Body=b"")
+    assert refusal.value.response["ResponseMetadata"]["HTTPHeaders"]["x-rs3gw-main-site"] == MAIN
+    s3.put_object(Bucket="held", Key="own", Body=b"")
+
+
+def test_standby_creates_only_buckets_that_the_mirror_leaves_out(s3):
+    activate_mirror(MAIN, origin=MAIN, exclude=("tmp-*",))
+    with pytest.raises(ClientError, match=f"Create photos in {MAIN}.*exclude"):
+        s3.create_bucket(Bucket="photos")
+    s3.create_bucket(Bucket="tmp-photos")
+
+
+@pytest.mark.parametrize(
+    ("operation", "more"),
+    [
+        ("delete_bucket", {}),
+        ("delete_bucket_lifecycle", {}),
+        ("put_bucket_versioning", {"VersioningConfiguration": {"Status": "Suspended"}}),
+    ],
+)
+def test_s3_key_cannot_change_or_delete_a_bucket_at_the_standby(s3, operation, more):
+    activate_mirror(MAIN, origin=MAIN)
+    receive_copy("copy")
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        getattr(s3, operation)(Bucket="copy", **more)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda: delete_register(scope=mirror_terms.SCOPE, name=MAIN),
+        lambda: activate_mirror(MAIN, origin=MAIN, exclude=("copy", "new")),
+        lambda: activate_mirror(MAIN, origin=MAIN, writes="both"),
+        lambda: fail_over(MAIN, main="us-east-1"),
+    ],
+    ids=["ended", "left out", "both", "failed over"],
+)
+def test_refusal_ends_with_its_reason(s3, change):
+    activate_mirror(MAIN, origin=MAIN)
+    receive_copy("copy")
+    change()
+    s3.put_object(Bucket="copy", Key="a", Body=b"")
+    s3.create_bucket(Bucket="new")
+    assert held() == set()
+
+
+def test_origin_refuses_writes_after_a_failover(s3):
+    mirror = activate_mirror(MAIN, origin="us-east-1")
+    fail_over(MAIN, main=MAIN)
+    assert (mirror_terms.main_region(mirror), held()) == (MAIN, {"held"})
