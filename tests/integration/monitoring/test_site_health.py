@@ -28,7 +28,7 @@ def test_health_check_needs_no_login_and_reveals_no_details(client, api, bucket)
     for path in ("buckets/photos?require=writable", "region?require=writable", "buckets/other"):
         assert check(path) == (503, "unavailable")
     assert check("region?require=writeable")[0] == check("region?fresh=1")[0] == 400
-    assert "main site is eu-west-1" in api.get("/api/cluster/bucket-health").text
+    assert "main region is eu-west-1" in api.get("/api/cluster/bucket-health").text
     assert client.get("/api/cluster/bucket-health").status_code in (401, 403)
 
 
