@@ -3,6 +3,7 @@
 import ast
 import re
 import subprocess
+from collections import Counter
 from pathlib import Path
 
 from tests.source_files import ROOT, name_of, sources
@@ -12,6 +13,16 @@ LEFTOVERS = ("TODO", "FIXME", "XXX", "breakpoint(")
 SKIPS = ("mark.skip", "pytest.skip", "importorskip", "mark.xfail", "unittest.skip")
 TEST_MODULE = re.compile(r"tests(\.\w+)*\.(test_\w+|conftest)\b")
 VAGUE_NAMES = ("utils.py", "helpers.py", "misc.py")
+# The folder says what kind of module it is, and the file name its subject.
+FOLDERS_BY_KIND = {"admin", "api", "commands", "migrations", "models", "sections"}
+SHARED_NAMES = {
+    # Parts that many packages have.
+    *("__init__", "admin", "api", "apps", "checks", "core", "errors", "forms", "middleware"),
+    *("models", "operations", "peer_urls", "peer_views", "search", "selectors", "serializers"),
+    *("services", "tasks", "urls", "views"),
+    # Programs import these by name.
+    *("node", "vector_clock"),
+}
 
 tests = sorted(path for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))
 
@@ -67,3 +78,9 @@ def test_no_module_imports_a_test_module_or_a_conftest():
         if TEST_MODULE.match(name)
     ]
     assert found == []
+
+
+def test_modules_have_names_of_their_own():
+    paths = [path.relative_to(ROOT) for path in sources]
+    names = Counter(path.stem for path in paths if not FOLDERS_BY_KIND & set(path.parts))
+    assert {name for name, count in names.items() if count > 1} - SHARED_NAMES == set()

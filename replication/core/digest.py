@@ -2,7 +2,7 @@
 
 An entry is a 64-bit hash. Entries are spread over 1024 leaves by their key, and a leaf is the XOR
 and the number of its entries' hashes. XOR needs no order, so digests can be computed in any order.
-Only comparisons with nodes of earlier releases use digests; `repair.core.index_sums`
+Only comparisons with nodes of earlier releases use digests; `repair.core.sum_arithmetic`
 has replaced them.
 """
 

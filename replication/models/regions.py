@@ -166,7 +166,7 @@ class Refusal(models.Model):
     """Changes that an account of a paired region sent for a bucket here, and that were refused.
 
     `message` and `key` are those of one change. `count` is a lower bound, in which a change that
-    was sent twice counts twice. Rows are copies of registers; see `regions.core.refusals`.
+    was sent twice counts twice. Rows are copies of registers; see `refusals.core`.
     """
 
     region = models.CharField(max_length=63)
