@@ -2,7 +2,7 @@
 
 from rest_framework.routers import SimpleRouter
 
-from replication.log.api import bandwidth, failures, lanes, links
+from replication.log.api import bandwidth_views, failures, lanes, links
 from replication.regions.conflicts import api as conflicts
 from replication.regions.connections.api import pairing, regions
 from replication.regions.copying import api as jobs
@@ -43,8 +43,8 @@ urlpatterns = [
     ),
     api_path("cluster/placement", healing.PlacementView.as_view(), name="placement"),
     api_path("cluster/links", links.LinksView.as_view(), name="cluster-links"),
-    api_path("bandwidth", bandwidth.BandwidthView.as_view(), name="bandwidth"),
-    api_path("bandwidth/lift", bandwidth.LiftView.as_view(), name="bandwidth-lift"),
+    api_path("bandwidth", bandwidth_views.BandwidthView.as_view(), name="bandwidth"),
+    api_path("bandwidth/lift", bandwidth_views.LiftView.as_view(), name="bandwidth-lift"),
     api_path("regions/invite", pairing.InviteView.as_view(), name="region-invite"),
     api_path("regions/pair", pairing.PairView.as_view(), name="region-pair"),
     api_path("replication/pause", regions.PauseAllView.as_view(), name="pause-all"),

@@ -2,7 +2,7 @@
 
 # ruff: noqa: F401
 from replication.admin import buckets, events, lanes
-from replication.log.admin import bandwidth, links, setting_revisions
+from replication.log.admin import bandwidth_pages, links, setting_revisions
 from replication.regions.conflicts import admin as conflicts
 from replication.regions.connections.admin import connect_page, region_pages, search
 from replication.regions.copying import admin as jobs

@@ -1,6 +1,6 @@
 """Database models of replication."""
 
-from replication.models.bandwidth import BandwidthLimit, LimitScope
+from replication.models.bandwidth_limit import BandwidthLimit, LimitScope
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
     DamagedBody,
