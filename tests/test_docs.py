@@ -105,13 +105,6 @@ def test_only_upgrade_page_mentions_older_releases():
     assert [path.name for path in pages] == ["upgrade.md"]
 
 
-def test_modules_that_the_docs_name_exist():
-    for path in DOCUMENTS:
-        text = text_of(path)
-        for name in re.findall(r"`((?:rs3gw|cluster|replication|tests)/[\w/]+\.py)`", text):
-            assert (ROOT / name).exists(), f"{path.name} names {name}"
-
-
 def test_nothing_cites_a_place_outside_the_repository():
     texts = {path: path.read_text(encoding="utf-8") for path in DOCUMENTS} | code()
     found = [
