@@ -197,6 +197,12 @@ _ROWS = (
         why_local="each region sets its own safety limit for deletes",
     ),
     BucketSetting(
+        name="remote_copy",
+        scope=Scope.REGION,
+        standby=Standby.OWN,
+        why_local="each region decides which of its buckets need a copy",
+    ),
+    BucketSetting(
         name="public_access_block",
         scope=Scope.COPIES,
         standby=Standby.SAME,

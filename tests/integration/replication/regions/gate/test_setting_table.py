@@ -109,6 +109,7 @@ EXAMPLES = {
     ),
     "backpressure": Example('{"policy": "reject"}', {"policy": "reject"}, "refuse writes"),
     "delete_guard": Example('{"count": 77}', {"count": "77"}, "more than 77,"),
+    "remote_copy": Example('{"needs_no_copy": true}', {"needs_no_copy": "on"}, "Needs no copy"),
     "public_access_block": Example(
         nested("PublicAccessBlockConfiguration/IgnorePublicAcls", "true"),
         {"ignore_public_acls": "on"},
