@@ -86,8 +86,9 @@ class Regions:
         settings.RS3GW_DATA_DIR.mkdir(exist_ok=True)
         identity.load.cache_clear()
         clock_shards.shard_count.cache_clear()
-        for module in (conf, selectors, link_breakers):
-            module.forget()
+        conf.clear_cache()
+        selectors.invalidate_cache()
+        link_breakers.clear_cache()
 
     @contextlib.contextmanager
     def at(self, name):
