@@ -220,5 +220,5 @@ def test_empty_list_shows_explanation(console):
     url = reverse("admin:replication_comparison_changelist")
     page = console.get(url).content.decode()
     assert HINTS["replication.comparison"] in page
-    assert f'<a href="{reverse("admin:inner")}">Inner workings</a>' in page
+    assert f'<a href="{reverse("admin:inner")}">All pages</a>' in page
     assert "Nothing matches" in console.get(url, {"state__exact": "done"}).content.decode()

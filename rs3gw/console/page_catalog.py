@@ -1,0 +1,517 @@
+"""Every page and action of the admin, for the menu, the list "All pages" and the search.
+
+A page that opens without arguments needs a line here; a test checks that.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import chain
+
+from django.urls import NoReverseMatch, reverse
+
+from rs3gw.people.core.roles import ADMIN_ONLY, CONFIRM_NODE
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """A page, by the name of its URL.
+
+    Attributes:
+        keywords: Other words that people search for, such as Amazon's and MinIO's terms.
+        permission: Needed to use the page; "" if every role may.
+    """
+
+    label: str
+    name: str
+    meaning: str = ""
+    keywords: str = ""
+    permission: str = ""
+
+    @property
+    def url(self) -> str:
+        return url_of(self.name)
+
+    def is_offered(self, has_perm: Callable[[str], bool]) -> bool:
+        """Return whether this node has the page, and a user may use it."""
+        return bool(self.url) and (not self.permission or has_perm(self.permission))
+
+
+CHAPTERS = {
+    "Storage": (
+        Page(
+            "Overview",
+            "admin:index",
+            "Whether your data is where it should be.",
+            keywords="home dashboard status health capacity space metrics sync lag",
+        ),
+        Page(
+            "Buckets",
+            "admin:buckets",
+            "Browse, upload, share and delete objects.",
+            keywords="files folders browser download presigned link",
+        ),
+        Page(
+            "Usage",
+            "admin:usage",
+            "Size, growth and traffic by bucket and user.",
+            keywords="billing cost reports statistics storage lens du",
+        ),
+        Page(
+            "Storage classes",
+            "admin:replication_storageclass_changelist",
+            "Endpoints that old objects move to.",
+            keywords="tiers tiering transition glacier archive cold",
+        ),
+        Page(
+            "Notifications",
+            "admin:notifications",
+            "Targets that receive the events of buckets.",
+            keywords="webhooks sns sqs lambda nats amqp rabbitmq redis destinations",
+        ),
+        Page(
+            "Index of all versions",
+            "admin:storage_objectversion_changelist",
+            "Every version that this node knows.",
+            keywords="objects delete markers",
+        ),
+        Page(
+            "Multipart uploads",
+            "admin:storage_multipartupload_changelist",
+            "Uploads that are not finished.",
+            keywords="incomplete parts",
+        ),
+        Page(
+            "Buckets in detail",
+            "admin:storage_bucket_changelist",
+            "Deleted and hidden buckets too.",
+        ),
+    ),
+    "Access": (
+        Page(
+            "Access keys",
+            "admin:access",
+            "The users and keys of applications.",
+            keywords="iam credentials secret service accounts svcacct identity rotate",
+        ),
+        Page("Groups", "admin:s3_s3group_changelist", "Users that share policies.", keywords="iam"),
+        Page(
+            "Policies",
+            "admin:s3_s3policy_changelist",
+            "What users and groups may do.",
+            keywords="iam policy permissions",
+        ),
+        Page(
+            "Sessions",
+            "admin:access-sessions",
+            "Temporary credentials.",
+            keywords="sts assume role",
+        ),
+        Page(
+            "Why was this denied?",
+            "admin:access-check",
+            "Find the statement that decides a request.",
+            keywords="accessdenied access 403 forbidden policy simulator explain",
+        ),
+        Page(
+            "Accounts and users",
+            "admin:s3_s3user_changelist",
+            "Their quotas and own policies.",
+            keywords="iam tenants account quota",
+        ),
+        Page(
+            "All access keys", "admin:s3_accesskey_changelist", "The keys of all users in one list."
+        ),
+        Page(
+            "People",
+            "admin:auth_user_changelist",
+            "Who may log in to this admin.",
+            keywords="administrators operators users roles logins sso",
+            permission="auth.view_user",
+        ),
+        Page(
+            "API tokens",
+            "admin:people_apitoken_changelist",
+            "Logins of scripts and the command line.",
+            keywords="cli rest",
+            permission="people.view_apitoken",
+        ),
+        Page(
+            "Your account",
+            "mfa_index",
+            "Your password and second factor.",
+            keywords="mfa 2fa totp authenticator profile",
+        ),
+        Page(
+            "Audit log",
+            "admin:audit_auditentry_changelist",
+            "Who did what.",
+            keywords="cloudtrail history logs",
+            permission="audit.view_auditentry",
+        ),
+    ),
+    "Replication": (
+        Page(
+            "Mirrors",
+            "admin:mirrors",
+            "Keep a copy of everything in another region.",
+            keywords="site replication standby two sites disaster recovery dr multisite",
+        ),
+        Page(
+            "Rules",
+            "admin:replication_bucketreplicationconfig_changelist",
+            "Which objects are copied to which region.",
+            keywords="bucket replication crr cross-region filter transforms resync mirror rpo",
+        ),
+        Page(
+            "Fail-over",
+            "admin:failover",
+            "Switch the main region, or run a drill.",
+            keywords="failback take over promote standby switchover disaster recovery dr",
+        ),
+        Page(
+            "Events",
+            "admin:events",
+            "Changes that do not arrive, and why.",
+            keywords="failed errors parked retry backlog queue",
+        ),
+        Page(
+            "Conflicts",
+            "admin:storage_conflictrecord_changelist",
+            "Concurrent writes that wait for a decision.",
+        ),
+        Page(
+            "Trace an object",
+            "admin:trace",
+            "Where a key is, and why it is missing elsewhere.",
+            keywords="replication status find",
+        ),
+        Page(
+            "Bandwidth",
+            "admin:replication_bandwidthlimit_changelist",
+            "Limits for traffic to other regions.",
+            keywords="throttle speed rate schedule",
+        ),
+        Page(
+            "Grants",
+            "admin:replication_replicationgrant_changelist",
+            "Accounts that may write their own rules.",
+            keywords="putbucketreplication role",
+        ),
+        Page(
+            "Held deletes",
+            "admin:replication_deletehold_changelist",
+            "Deletes from another region that exceed the safety limit.",
+            keywords="approve guard",
+        ),
+        Page(
+            "Quarantine",
+            "admin:replication_quarantinedversion_changelist",
+            "Objects found only on a node that returned after a long downtime.",
+        ),
+    ),
+    "Regions and nodes": (
+        Page(
+            "Regions",
+            "admin:replication_replicationregion_changelist",
+            "Paired regions and S3 endpoints.",
+            keywords="sites remote targets peers zones",
+        ),
+        Page(
+            "Nodes",
+            "admin:nodes",
+            "Add, drain and remove nodes.",
+            keywords="servers cluster drives disks pools decommission rebalance",
+        ),
+        Page(
+            "Running work",
+            "admin:work",
+            "Copies, repairs and other long jobs.",
+            keywords="batch operations progress backfill",
+        ),
+        Page(
+            "Replace a disk, back up, upgrade",
+            "admin:maintenance",
+            "The steps and commands.",
+            keywords="backups restore update maintenance drive",
+        ),
+        Page(
+            "Outage simulator",
+            "admin:outage",
+            "What happens if a node or link fails.",
+            keywords="quorum failure",
+        ),
+        Page(
+            "Join tokens",
+            "admin:cluster_jointoken_changelist",
+            "Invitations for new nodes.",
+            keywords="approve",
+        ),
+        Page(
+            "Nodes in detail",
+            "admin:cluster_node_changelist",
+            "Versions, addresses and the cluster secret.",
+        ),
+        Page(
+            "Connections between nodes",
+            "admin:cluster_peerview_changelist",
+            "Which node reaches which.",
+            keywords="network heartbeats",
+        ),
+        Page(
+            "Node state changes",
+            "admin:cluster_nodetransition_changelist",
+            "Every start, join and failure of a node.",
+            keywords="state history",
+        ),
+        Page("Removed nodes", "admin:cluster_removednode_changelist", "Nodes that may not return."),
+    ),
+    "Operation": (
+        Page(
+            "Alerts",
+            "admin:alerts",
+            "What fires, and who is notified.",
+            keywords="alarms cloudwatch monitoring mute",
+        ),
+        Page(
+            "Settings",
+            "admin:settings",
+            "The settings of this node.",
+            keywords="configuration environment variables tls certificate kms oidc prometheus",
+        ),
+        Page(
+            "Background tasks",
+            "admin:tasks",
+            "When routine work last ran.",
+            keywords="worker celery scanner cron",
+            permission="cluster.view_node",
+        ),
+        Page(
+            "Changes of settings",
+            "admin:replication_registerrevision_changelist",
+            "Earlier values of rules, regions and accounts.",
+            keywords="change history revisions",
+        ),
+        Page(
+            "API",
+            "api-docs",
+            "The REST API, to read and try.",
+            keywords="swagger openapi documentation",
+        ),
+    ),
+    "Inner workings": (
+        Page(
+            "Lanes",
+            "admin:replication_lane_changelist",
+            "One lane for each destination, with its progress. You can pause and resume them.",
+        ),
+        Page(
+            "Links",
+            "admin:replication_peerlink_changelist",
+            "Whether this node sends to a destination, and why not. Force it on or off.",
+            keywords="circuit breakers",
+        ),
+        Page(
+            "Event log",
+            "admin:replication_replicationeventrecord_changelist",
+            "Every change that this node has written, until all other nodes have it.",
+        ),
+        Page(
+            "Deliveries",
+            "admin:replication_delivery_changelist",
+            "Changes that did not arrive at once, with the next attempt or the reason.",
+        ),
+        Page(
+            "Jobs between regions",
+            "admin:replication_copyjob_changelist",
+            "Copies of whole buckets, and of changes that a region missed while it was down.",
+        ),
+        Page(
+            "Comparisons",
+            "admin:replication_comparison_changelist",
+            "Differences between this node's index and another node's, and what was repaired.",
+            keywords="anti-entropy",
+        ),
+        Page(
+            "Evictions",
+            "admin:replication_eviction_changelist",
+            "Nodes that were down for so long that changes are no longer kept for them.",
+        ),
+        Page(
+            "Leaves",
+            "admin:cluster_leaverun_changelist",
+            "Every attempt of this node to leave the cluster.",
+        ),
+        Page(
+            "Registers",
+            "admin:replication_register_changelist",
+            "Settings, rules, regions and accounts, as all nodes share them.",
+        ),
+        Page(
+            "Healing",
+            "admin:replication_healingjob_changelist",
+            "Jobs that find missing copies, rebuild lost ones and check stored data for damage.",
+            keywords="scrub bitrot repair",
+        ),
+        Page(
+            "Objects to fetch or check",
+            "admin:replication_healingitem_changelist",
+            "Work for the next repair run, and objects that have no readable copy yet.",
+        ),
+        Page(
+            "Damaged copies",
+            "admin:replication_damagedbody_changelist",
+            "Damaged files. They were moved to quarantine and fetched again from another node.",
+            keywords="corrupt bitrot",
+        ),
+    ),
+}
+
+ALL_PAGES = Page("All pages", "admin:inner", keywords="more menu inner workings")
+
+ACTIONS = (
+    Page("New bucket", "admin:storage_bucket_add", keywords="mb", permission="storage.add_bucket"),
+    Page(
+        "New rule",
+        "admin:replication_bucketreplicationconfig_add",
+        keywords="replication replicate copy a bucket",
+        permission="replication.add_bucketreplicationconfig",
+    ),
+    Page(
+        "New user with a key",
+        "admin:access-new",
+        keywords="iam service account application",
+        permission="s3.change_accesskey",
+    ),
+    Page(
+        "New access key",
+        "admin:s3_accesskey_add",
+        keywords="credentials",
+        permission="s3.add_accesskey",
+    ),
+    Page(
+        "New account", "admin:s3_s3user_add", keywords="tenant s3 user", permission="s3.add_s3user"
+    ),
+    Page("New group", "admin:s3_s3group_add", keywords="iam", permission="s3.add_s3group"),
+    Page("New policy", "admin:s3_s3policy_add", keywords="iam", permission="s3.add_s3policy"),
+    Page(
+        "New person",
+        "admin:auth_user_add",
+        keywords="user administrator operator login",
+        permission="auth.add_user",
+    ),
+    Page(
+        "New grant",
+        "admin:replication_replicationgrant_add",
+        permission="replication.add_replicationgrant",
+    ),
+    Page(
+        "New bandwidth limit",
+        "admin:replication_bandwidthlimit_add",
+        keywords="throttle",
+        permission="replication.add_bandwidthlimit",
+    ),
+    Page(
+        "New storage class",
+        "admin:replication_storageclass_add",
+        keywords="tier",
+        permission="replication.add_storageclass",
+    ),
+    Page(
+        "New alert rule", "admin:alert-rule", keywords="alarm", permission="alerts.change_alertrule"
+    ),
+    Page(
+        "New webhook for alerts",
+        "admin:alert-channel",
+        keywords="channel slack chat",
+        permission="alerts.change_alertchannel",
+    ),
+    Page(
+        "New webhook for bucket events",
+        "admin:notification-target",
+        keywords="notification target queue",
+        permission="notifications.change_notificationtarget",
+    ),
+    Page(
+        "Add a node",
+        "admin:cluster_jointoken_add",
+        keywords="join token server expand pool scale",
+        permission="cluster.add_jointoken",
+    ),
+    Page(
+        "Connect a region",
+        "admin:connect",
+        keywords="new pair site remote target s3 endpoint aws amazon",
+        permission="replication.add_replicationregion",
+    ),
+    Page(
+        "Enter a pairing key by hand",
+        "admin:replication_replicationregion_add",
+        permission="replication.add_replicationregion",
+    ),
+    Page(
+        "Open a bucket to another region",
+        "admin:open-bucket",
+        keywords="cross-account",
+        permission="replication.change_replicationregion",
+    ),
+    Page(
+        "Run a fail-over drill",
+        "admin:failover",
+        keywords="test rehearse",
+        permission="replication.change_lane",
+    ),
+    Page(
+        "Pause all replication",
+        "admin:pause",
+        keywords="stop suspend",
+        permission="replication.change_lane",
+    ),
+    Page(
+        "Move from MinIO", "admin:minio", keywords="import migrate migration", permission=ADMIN_ONLY
+    ),
+    Page(
+        "Set the mail server",
+        "admin:mail-server",
+        keywords="smtp email",
+        permission="alerts.change_alertchannel",
+    ),
+    Page("Change your password", "admin:password_change"),
+    Page(
+        "Confirm this node",
+        "admin:confirmation",
+        keywords="restored unconfirmed",
+        permission=CONFIRM_NODE,
+    ),
+)
+
+# Keywords of bucket settings, by their name in `replication.core.setting_table`.
+SETTING_KEYWORDS = {
+    "history": "ransomware point in time restore undelete rewind",
+    "versioning": "versions",
+    "object_lock": "worm retention legal hold compliance governance immutable",
+    "encryption": "sse kms encrypt",
+    "tagging": "tagging labels",
+    "quota": "size limit",
+    "lifecycle": "ilm expire expiry expiration transition",
+    "notification": "events webhooks",
+    "conflict_resolution": "resolution",
+    "delete_guard": "ransomware protection",
+    "public_access_block": "block anonymous",
+    "policy": "permissions anonymous",
+    "ownership": "ownership",
+    "acl": "acls",
+    "logging": "server logging",
+    "consistency": "consistency quorum synchronous async",
+}
+
+
+def all_pages() -> Iterator[Page]:
+    return chain(*CHAPTERS.values(), [ALL_PAGES])
+
+
+def url_of(name: str) -> str:
+    """Return the URL of a page, "" if this node does not have it."""
+    try:
+        return reverse(name)
+    except NoReverseMatch:
+        return ""

@@ -1,0 +1,90 @@
+"""The menu and the search lead to every page."""
+
+import re
+
+import pytest
+
+from replication.log.writes import bucket_writes
+from rs3gw.common.web.search import search
+from rs3gw.console import page_catalog
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from tests.integration.console import admin_urls
+
+EVERYTHING = [*page_catalog.all_pages(), *page_catalog.ACTIONS]
+
+
+def found(text, has_perm=lambda _: True):
+    return {hit.title: hit.url for _, hits in search(text, has_perm) for hit in hits}
+
+
+def urls_found_by_labels(has_perm=lambda _: True):
+    groups = (group for each in EVERYTHING for group in search(each.label, has_perm))
+    return {hit.url for _, hits in groups for hit in hits if "/choose/" not in hit.url}
+
+
+def test_every_page_is_found_by_its_label(console, region):
+    findable = urls_found_by_labels()
+    others = set(admin_urls.without_arguments()) - findable - {"/admin/search/"}
+
+    assert [url for url in others if console.get(url).status_code == 200] == []
+
+
+def test_every_page_is_two_clicks_from_the_overview(console):
+    menu = console.get("/admin/").text.partition('<nav class="sections"')[2].partition("</nav>")[0]
+    first = re.findall(r'href="(/[^"#]*)"', menu)
+    second = console.get(page_catalog.ALL_PAGES.url).text
+
+    assert first[:2] == ["/admin/", "/admin/buckets/"]
+    assert page_catalog.ALL_PAGES.url in first
+    assert [p for p in page_catalog.all_pages() if p.url and f'"{p.url}"' not in second] == []
+
+
+def test_pages_are_found_by_common_terms(node):
+    expected = {
+        "failover": "Fail-over",
+        "fail over": "Fail-over",
+        "drill": "Run a fail-over drill",
+        "quota": "Quota",
+        "quotas": "Quota",
+        "life cycle": "Lifecycle rules",
+        "ILM": "Lifecycle rules",
+        "webhook": "New webhook for bucket events",
+        "history": "History",
+        "backup": "Replace a disk, back up, upgrade",
+        "add a node": "Add a node",
+        "create bucket": "New bucket",
+        "service account": "Access keys",
+        "tier": "Storage classes",
+        "WORM": "Object Lock",
+        "bucket policy": "Policy",
+        "decommission": "Nodes",
+    }
+
+    assert {text: title for text, title in expected.items() if title not in found(text)} == {}
+
+
+def test_bucket_comes_before_pages_that_only_have_its_name_as_keyword(node):
+    bucket_writes.create_bucket(name="archive")
+
+    assert list(found("archive")) == ["archive", "Storage classes"]
+
+
+@pytest.mark.parametrize("role", [Role.VIEWER, Role.OPERATOR])
+def test_search_offers_only_pages_that_the_person_may_open(client, operator, region, role):
+    person = people.make_person(username="vera", role=role)
+    client.force_login(person)
+    offered = urls_found_by_labels(person.has_perm)
+
+    assert [url for url in offered if client.get(url).status_code != 200] == []
+    assert ("New bucket" in found("new bucket", person.has_perm)) == (role is Role.OPERATOR)
+
+
+def test_bucket_setting_asks_for_the_bucket_if_there_are_several(console, bucket):
+    url, photos = found("quota")["Quota"], "/admin/buckets/settings/?bucket=photos#tab-settings"
+    assert console.get(url)["Location"] == photos
+
+    bucket_writes.create_bucket(name="logs")
+
+    assert photos in console.get(url).text
+    assert console.get(f"{url}&find=pho")["Location"] == photos
