@@ -66,7 +66,8 @@ def apply_job(name: str, value: registers.Value) -> None:
         "started_at": clock.from_ms(order["started_ms"]),
     }
     if is_new:
-        fields |= {field: getattr(CopyJob(), field) for field in CopyJob.PROGRESS}
+        blank = CopyJob()
+        fields |= {field: getattr(blank, field) for field in CopyJob.PROGRESS}
         # This ends the lease of a process that still works on the former run.
         fields |= {"worked_at": None, "finished_at": None, "lease_token": "", "lease_until": None}
     elif order["wish"] == DesiredState.CANCEL:

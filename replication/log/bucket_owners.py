@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
@@ -67,6 +67,20 @@ def is_limit_of_former_owner(limit: BandwidthLimit) -> bool:
 def _deleted_bucket_names(_: str) -> frozenset[str]:
     deleted = Bucket.objects.filter(delete_hlc__isnull=False)
     return frozenset(deleted.order_by().values_list("name", flat=True))
+
+
+def reused_names() -> frozenset[str]:
+    """Return the names of deleted buckets that a rule has for another account."""
+    return _reused_names("")
+
+
+@cached
+def _reused_names(_: str) -> frozenset[str]:
+    deleted = Bucket.objects.filter(delete_hlc__isnull=False)
+    of_another = BucketReplicationConfig.objects.filter(bucket=OuterRef("name"))
+    of_another = of_another.exclude(owner=OuterRef("owner"))
+    named = Bucket.objects.filter(Exists(of_another), name__in=deleted.values("name"))
+    return frozenset(named.order_by().values_list("name", flat=True))
 
 
 def current_owner(name: str) -> str | None:

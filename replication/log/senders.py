@@ -82,6 +82,7 @@ class Route:
         events_max: Most events in one batch.
         small_bytes_max: Bodies up to this size are sent with the lane, several at once; 0 for the
             limit of bodies that are sent inside their batch.
+        follows_rules: Whether an open connection can send by rules that were added since.
     """
 
     connect: Callable[[], Sender]
@@ -89,3 +90,4 @@ class Route:
     head_start_seconds: float = 0.0
     events_max: int = 500
     small_bytes_max: int = 0
+    follows_rules: bool = False

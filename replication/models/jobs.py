@@ -262,7 +262,11 @@ class CopyJob(DifferingKeys, Job):
         verbose_name = "job between regions"
         verbose_name_plural = "jobs between regions"
         ordering = ["-started_at", "name"]
-        indexes = [models.Index(fields=["state"], name="replication_copying")]
+        indexes = [
+            models.Index(fields=["state"], name="replication_copying"),
+            models.Index(fields=["kind", "state"], name="replication_copy_kind"),
+            models.Index(fields=["bucket"], name="replication_copy_bucket"),
+        ]
 
     def __str__(self) -> str:
         what = self.rule or "/".join(filter(None, [self.region, self.bucket, self.key]))

@@ -77,6 +77,9 @@ class ReplicationRegion(models.Model):
     read_through_buckets = models.JSONField(
         null=True, editable=False, help_text="Buckets here that its rules let read from there."
     )
+    rules_version = models.BigIntegerField(
+        default=0, db_default=0, editable=False, help_text="Random; new when any rule changes."
+    )
     home = models.CharField(
         "shared by",
         max_length=63,

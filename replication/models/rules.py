@@ -1,6 +1,8 @@
 """Replication rules: which objects of a bucket go to which region, and how."""
 
+import secrets
 from dataclasses import fields
+from typing import Any
 
 from django.core.validators import MaxValueValidator, MinValueValidator
 from django.db import models
@@ -13,6 +15,31 @@ from replication.models.regions import ReplicationRegion
 from rs3gw.storage.models import Bucket, BucketState
 
 
+def _note_change() -> None:
+    """Make each process read the rules again; see `replication.log.status.rule_index`."""
+    ReplicationRegion.objects.update(rules_version=secrets.randbits(63))
+
+
+class RuleQuerySet(models.QuerySet["BucketReplicationConfig"]):
+    """Notes the changes that bypass `save` and `delete` of a single rule."""
+
+    def update(self, **fields: Any) -> int:
+        if count := super().update(**fields):
+            _note_change()
+        return count
+
+    def delete(self) -> tuple[int, dict[str, int]]:
+        deleted = super().delete()
+        if deleted[0]:
+            _note_change()
+        return deleted
+
+    def bulk_create(self, *args: Any, **options: Any) -> list["BucketReplicationConfig"]:
+        created = super().bulk_create(*args, **options)
+        _note_change()
+        return created
+
+
 class RulesInEffect(models.Manager["BucketReplicationConfig"]):
     """All rules but those whose bucket's name has passed to another account.
 
@@ -23,7 +50,7 @@ class RulesInEffect(models.Manager["BucketReplicationConfig"]):
         of_another = Bucket.objects.filter(
             name=OuterRef("bucket"), state__in=[BucketState.LIVE, BucketState.DELETE_CONFLICT]
         ).exclude(owner=OuterRef("owner"))
-        return super().get_queryset().filter(Q(owner="") | ~Exists(of_another))
+        return RuleQuerySet(self.model).filter(Q(owner="") | ~Exists(of_another))
 
 
 class BucketReplicationConfig(models.Model):
@@ -127,15 +154,30 @@ class BucketReplicationConfig(models.Model):
     selects_since_ms = models.BigIntegerField(default=0, editable=False)
     places_since_ms = models.BigIntegerField(default=0, db_default=0, editable=False)
 
-    objects = models.Manager["BucketReplicationConfig"]()
+    objects = RuleQuerySet.as_manager()
     in_effect = RulesInEffect()
 
     class Meta:
         verbose_name = "replication rule"
         ordering = ["bucket", "-priority", "name"]
+        indexes = [
+            models.Index(fields=["selects_since_ms"], name="replication_rule_selects"),
+            models.Index(fields=["places_since_ms"], name="replication_rule_places"),
+            models.Index(fields=["destination_bucket", "bucket"], name="replication_rule_target"),
+            models.Index(fields=["home"], name="replication_rule_home"),
+        ]
 
     def __str__(self) -> str:
         return self.name
+
+    def save(self, *args: Any, **options: Any) -> None:
+        super().save(*args, **options)
+        _note_change()
+
+    def delete(self, *args: Any, **options: Any) -> tuple[int, dict[str, int]]:
+        deleted = super().delete(*args, **options)
+        _note_change()
+        return deleted
 
     def to_rule(self) -> Rule:
         values = {field.name: getattr(self, field.name) for field in fields(Rule)}

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from replication.core.pause import Pause
 from replication.core.rules import OPTION_NAMES, may_select_more
-from replication.log.sending import lanes, link_breakers, paused_rules
+from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -132,8 +132,13 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         # Later local writes are ordered after the edit, regardless of clock skew.
         rows.observe_clock(shard, hlc.pack(places_since_ms))
     paused_rules.apply_pause_state(rule)
-    if may_select_more(former, rule.to_rule()):
-        lanes.restart_region_lanes(region.name, rule.bucket)
+    saved = rule.to_rule()
+    if may_select_more(former, saved):
+        # A connection to S3 knows the rules, and a filter on tags halves the size of batches.
+        if former is None and region.kind != RegionKind.S3 and not saved.filter.depends_on_tags():
+            new_rules.send_logged_changes(region.name, rule.bucket)
+        else:
+            lanes.restart_region_lanes(region.name, rule.bucket)
     if rule.is_enabled:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
 

@@ -6,6 +6,7 @@ The result depends only on the registers, not on the order in which they arrived
 from collections.abc import Collection, Sequence
 
 from django.conf import settings
+from django.db.models import Q
 
 from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
@@ -51,7 +52,10 @@ def _rule_decisions() -> list[OfferDecision]:
     offers = _offers(Share.RULES)
     if not offers:
         return []
-    rules = BucketReplicationConfig.objects.filter(home="").select_related("region")
+    # Only a rule of the same name or bucket can stand in an offer's way.
+    related = Q(name__in=[offer.name for offer in offers])
+    related |= Q(bucket__in=[str(offer.value.get("bucket", "")) for offer in offers])
+    rules = BucketReplicationConfig.objects.filter(related, home="").select_related("region")
     usable = ReplicationRegion.objects.exclude(sealed_pairing_key="", sealed_credentials="")
     return shares.decide_rules(
         offers,
@@ -90,11 +94,12 @@ def _recompute_rule_rows(changed: Collection[str]) -> None:
         if registers.read(shares.RULE_SCOPE, name) is None:
             BucketReplicationConfig.objects.filter(name=name, home="").delete()
     in_effect = _offers_in_effect(_rule_decisions())
-    homes = dict(BucketReplicationConfig.objects.values_list("name", "home"))
+    shared = BucketReplicationConfig.objects.filter(home__gt="").order_by()
+    homes = dict(shared.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
             region_rows.write_rule(name, offer.value, home=offer.home, since_ms=offer.since_ms)
-    ended = [name for name, home in homes.items() if home and name not in in_effect]
+    ended = [name for name in homes if name not in in_effect]
     BucketReplicationConfig.objects.filter(name__in=ended).delete()
 
 

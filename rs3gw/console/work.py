@@ -4,7 +4,7 @@ Copy jobs, healing jobs, leaves and comparisons have tables and services of thei
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Any
@@ -12,7 +12,7 @@ from typing import Any
 from django.contrib import messages
 from django.contrib.auth.models import AbstractBaseUser, AnonymousUser
 from django.core.exceptions import PermissionDenied
-from django.db.models import Model
+from django.db.models import F, Model, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_POST
@@ -20,7 +20,7 @@ from django.views.decorators.http import require_POST
 from cluster.models import LeaveRun
 from cluster.services import leaving
 from replication.jobs import controls
-from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
+from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob
 from replication.regions.importing import import_jobs
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -30,6 +30,8 @@ from rs3gw.common.web.undo import Undo, show_success
 
 ENDED_MAX = 10
 OPEN_MAX = 200
+# A mirror starts a job for each of its buckets.
+RULE_JOBS_MAX = 5
 # The success message of each action, and the action that undoes it.
 ACTION_MESSAGES = {
     "pause": ("Paused: {}.", "resume"),
@@ -276,9 +278,25 @@ def open_jobs() -> list[JobSummary]:
     jobs = [
         _summarize_job(name, row)
         for name, kind in JOB_TYPES.items()
-        for row in kind.model._base_manager.filter(state__in=kind.open_states)[:OPEN_MAX]
+        for row in _open_rows(kind)[:OPEN_MAX]
     ]
-    return sorted(jobs, key=lambda job: job.state is not WorkState.RUNNING)
+    return sorted([*jobs, *_rule_jobs()], key=lambda job: job.state is not WorkState.RUNNING)
+
+
+def _open_rows(kind: JobType) -> QuerySet[Any]:
+    rows = kind.model._base_manager.filter(state__in=kind.open_states)
+    return rows.exclude(kind=CopyKind.BACKFILL) if kind.model is CopyJob else rows
+
+
+def _rule_jobs() -> list[JobSummary]:
+    """Return the open copy jobs of rules; of many, the last line stands for all the others."""
+    rows = CopyJob.objects.filter(kind=CopyKind.BACKFILL, state__in=OPEN_STATES)
+    first = rows.order_by("-last_error", "state", F("worked_at").desc(nulls_last=True), "name")
+    jobs = [_summarize_job("copy", row) for row in first[: RULE_JOBS_MAX + 1]]
+    if len(jobs) > RULE_JOBS_MAX and (more := rows.count() - RULE_JOBS_MAX) > 1:
+        title = f"Copy the objects of {more:,} more rules"
+        jobs[-1] = replace(jobs[-1], title=title, actions=(), done=0, total=0, seconds_left=None)
+    return jobs
 
 
 def ended_jobs() -> list[JobSummary]:

@@ -34,7 +34,7 @@ from replication.log.core import batch_results
 from replication.log.core.circuit_breaker import Permission
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
-from replication.log.senders import OutgoingEvent, Retries, Route, Send, Sender
+from replication.log.senders import OutgoingEvent, Retries, Route, Select, Send, Sender
 from replication.log.sending import (
     deliveries,
     event_transport,
@@ -271,7 +271,7 @@ class BatchPipeline:
         new = read[:count]
         if not new and not retries:
             return None
-        selected = filter(None, map(route.select, new))
+        selected = filter(None, map(self._current_select(), new))
         for_lane, for_streams = large_transfers.split_lane_and_streams(
             lane, selected, small_bytes_max
         )
@@ -288,6 +288,11 @@ class BatchPipeline:
             is_last=not new or len(new) == len(read) < new_max,
         )
 
+    def _current_select(self) -> Select:
+        """Return the selection for events that were just read; a new rule leaves the lease on."""
+        current = route_of(self._lane) if self._route.follows_rules else None
+        return (current or self._route).select
+
     def _due_retries(self, count_max: int, in_flight: Collection[int]) -> Retries:
         """Return the retries that are due, and skip those that no rule selects any more."""
         if database.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
@@ -300,7 +305,8 @@ class BatchPipeline:
         ).exclude(pk__in=in_flight)
         by_event = {d.event_id: d for d in due.order_by("next_attempt_at")[:count_max]}
         entries = event_log.read_rows(list(by_event))
-        retries = [(by_event[entry.row_id], self._route.select(entry)) for entry in entries]
+        select = self._current_select()
+        retries = [(by_event[entry.row_id], select(entry)) for entry in entries]
         obsolete = [row.pk for row, parcel in retries if parcel is None]
         if obsolete:
             Delivery.objects.filter(pk__in=obsolete).update(

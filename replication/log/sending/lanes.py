@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from django.conf import settings
-from django.db.models import Count, F, Min, Q
+from django.db.models import Count, Exists, F, Min, OuterRef, Q
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
@@ -23,6 +23,7 @@ from replication.models import (
     Lane,
     LaneState,
     ReplicationEventRecord,
+    ReplicationRegion,
 )
 from rs3gw.common import clock, database, identity, process_state
 from rs3gw.common.prepared_query import prepared
@@ -53,7 +54,9 @@ _LOG_END_AND_LEASE = (
 all_lanes = prepared(Lane.objects.all())
 _first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
 _regions_of_rules = prepared(
-    BucketReplicationConfig.objects.filter(is_enabled=True).values_list("region__name")
+    ReplicationRegion.objects.filter(
+        Exists(BucketReplicationConfig.objects.filter(region=OuterRef("pk"), is_enabled=True))
+    ).values_list("name")
 )
 # This also ends a running lease: its worker would save a position of the old run.
 _RESET: dict[str, Any] = {

@@ -11,14 +11,19 @@ from datetime import datetime
 from functools import cache
 
 from django.conf import settings
-from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Sum, Value, When
+from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Subquery, Sum, Value, When
+from django.db.models.lookups import Exact
 
-from replication.core.rules import OnExit, Rule, choose_removal_rule, choose_rule, sort_by_priority
+from replication.core.rules import OnExit, Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners, event_log, region_hooks
+from replication.log.status import rule_index
+from replication.log.status.rule_index import RegionRules
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
 
 EVALUATED_EVENTS_MAX = 1000
+# With more rules, only the special ones are spelled out in SQL.
+LISTED_RULES_MAX = 20
 SHARED_SETTINGS = ""
 
 
@@ -41,12 +46,8 @@ class BacklogCounter:
     """Counts the backlog under the current rules, of one bucket or of all."""
 
     def __init__(self, bucket: str = "") -> None:
-        rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
-        rows = rows.filter(bucket=bucket) if bucket else rows
-        self._rows = {row.name: row for row in rows}
-        self._ranked: dict[str, list[Rule]] = defaultdict(list)
-        for rule in sort_by_priority(row.to_rule() for row in rows):
-            self._ranked[rule.region].append(rule)
+        self._rules = rule_index.enabled_rules()
+        self._bucket = bucket
         self._sharing = () if bucket else region_hooks.regions_sharing_settings()
 
     def by_rule(
@@ -55,11 +56,9 @@ class BacklogCounter:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
         starts = defaultdict(lambda: lane.cursor, paused_at or {})
         position = min([lane.cursor, *starts.values()])
-        ranked, own_region = self._ranked[lane.destination], settings.RS3GW_REGION
-        cases = [
-            When(_may_select(rule), position__gt=starts[rule.name], then=Value(rule.name))
-            for rule in ranked
-        ]
+        enabled = self._rules.get(lane.destination, rule_index.NO_RULES)
+        own_region = settings.RS3GW_REGION
+        cases = self._cases(enabled, lane, paused_at or {})
         is_shared = None
         if lane.destination in self._sharing:
             is_shared = region_hooks.shared_event_filter(lane.destination)
@@ -74,7 +73,7 @@ class BacklogCounter:
         unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
         for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
-            rules = bucket_owners.rules_for(event, ranked)
+            rules = bucket_owners.rules_for(event, enabled.by_bucket.get(event.bucket, ()))
             rule = choose_rule(rules, event, own_region=own_region)
             rule = rule or choose_removal_rule(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS
@@ -86,17 +85,55 @@ class BacklogCounter:
                 Count("pk"), Sum("body_size_bytes"), Min("created_at")
             ):
                 unsent[name] += RuleBacklog(*sums)
-        return {name: self._since_rule_began(name, lane, one) for name, one in unsent.items()}
+        return {
+            name: _since_rule_began(enabled.by_name.get(name), lane, backlog)
+            for name, backlog in unsent.items()
+        }
 
-    def _since_rule_began(self, name: str, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
-        """Count the wait of old objects from when the rule began; an edit hides no outage."""
-        row = self._rows.get(name)
-        if row is None or unsent.since is None:
-            return unsent
-        began = clock.from_ms(row.selects_since_ms)
-        if row.revision > 1:
-            began = min(began, lane.last_success_at or unsent.since)
-        return RuleBacklog(unsent.changes, unsent.size_bytes, max(unsent.since, began))
+    def _cases(self, enabled: RegionRules, lane: Lane, paused_at: Mapping[str, int]) -> list[When]:
+        """Return the SQL that names the rule which probably selects an event."""
+        ranked = enabled.by_bucket.get(self._bucket, ()) if self._bucket else enabled.ranked
+        lookup = []
+        if len(ranked) > LISTED_RULES_MAX:
+            listed = enabled.buckets_with_prefix | {
+                *(enabled.by_name[name].bucket for name in paused_at if name in enabled.by_name),
+                *bucket_owners.reused_names(),
+            }
+            ranked = [rule for name in sorted(listed) for rule in enabled.by_bucket.get(name, ())]
+            others = ~Q(bucket__in=["", *{rule.bucket for rule in ranked}])
+            lookup = [When(others, position__gt=lane.cursor, then=_rule_lookup(lane.destination))]
+        return lookup + [
+            When(
+                _may_select(rule),
+                position__gt=paused_at.get(rule.name, lane.cursor),
+                then=Value(rule.name),
+            )
+            for rule in ranked
+        ]
+
+
+def _since_rule_began(rule: Rule | None, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
+    """Count the wait of old objects from when the rule began; an edit hides no outage."""
+    if rule is None or unsent.since is None:
+        return unsent
+    began = clock.from_ms(rule.selects_since_ms)
+    if rule.revision > 1:
+        began = min(began, lane.last_success_at or unsent.since)
+    return RuleBacklog(unsent.changes, unsent.size_bytes, max(unsent.since, began))
+
+
+def _rule_lookup(region: str) -> Subquery:
+    """Return `_may_select` for any rule without a prefix, as a query of the rules' table."""
+    origin = OuterRef("origin_region")
+    rules = BucketReplicationConfig.objects.filter(
+        Q(Exact(origin, Value(settings.RS3GW_REGION)))
+        | (Q(forwards=True) & ~Q(Exact(origin, Value(region)))),
+        Q(Exact(OuterRef("key"), Value(""))) | Q(since_hlc__lte=OuterRef("hlc")),
+        bucket=OuterRef("bucket"),
+        region__name=region,
+        is_enabled=True,
+    )
+    return Subquery(rules.order_by("-priority", "name").values("name")[:1])
 
 
 def _may_select(rule: Rule) -> Q:

@@ -15,14 +15,13 @@ from cluster import selectors as cluster_selectors
 from replication.core import failure_causes
 from replication.core.digest import Cause, Difference
 from replication.core.events import REFILLS
-from replication.core.rules import sort_by_priority
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.senders import Original, OutgoingEvent, Sender
+from replication.log.status import rule_index
 from replication.log.status.selectors import frontiers
 from replication.models import (
-    BucketReplicationConfig,
     CopyJob,
     CopyKind,
     RegionKind,
@@ -90,7 +89,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         PeerError: The region stopped answering; the next turn goes on at the same key.
     """
     job = turn.job
-    selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
+    selections = list(_selections(job))
     if _waits_for_removal(job, selections):
         # New objects go there already, so the bucket needs its settings now.
         send_parcels(turn, sender, local_versions.bucket_setting_parcels(selections[0]))
@@ -116,14 +115,15 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
 
 
 def _selections(job: CopyJob) -> Iterator[Selection]:
-    rows = BucketReplicationConfig.in_effect.filter(region__name=job.region, is_enabled=True)
-    ranked = sort_by_priority(rule.to_rule() for rule in rows.select_related("region"))
+    by_bucket = rule_index.rules_to(job.region).by_bucket
     remote = local_versions.remote_writers()
-    for name in sorted({rule.bucket for rule in ranked}):
-        bucket = selectors.find_bucket(name)
-        if bucket is None or job.bucket not in {"", name}:
+    for name in [job.bucket] if job.bucket else sorted(by_bucket):
+        bucket = selectors.find_bucket(name) if name >= job.cursor_bucket else None
+        if bucket is None:
             continue
-        rules = [rule for rule in ranked if rule.bucket == name]
+        rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
+        if not rules:
+            continue
         if job.rule in {"", *(rule.name for rule in rules)}:
             yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
 

@@ -58,9 +58,15 @@ def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     return Coverage.WITH_GAPS if has_copied else Coverage.NOT_COPIED
 
 
+def buckets_with_several_runs() -> set[str]:
+    """Return the buckets whose objects were copied more than once, as after an edit of a rule."""
+    jobs = CopyJob.objects.filter(kind=CopyKind.BACKFILL).order_by().values("bucket", "region")
+    return set(jobs.annotate(runs=Sum("run")).filter(runs__gt=1).values_list("bucket", flat=True))
+
+
 def rules_with_misplaced_copies(rules: Sequence[Rule]) -> frozenset[str]:
     """Return the rules whose older objects may still be only in a former destination, by name."""
-    covered = coverage_by_rule(rules)
+    covered = coverage_by_rule(rules) if rules else {}
     waiting = [rule for rule in rules if covered[rule.name] is Coverage.NOT_COPIED]
     if not waiting:
         return frozenset()

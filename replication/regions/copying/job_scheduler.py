@@ -1,23 +1,24 @@
 """Starts the region-wide jobs that are due, and runs each on one node at a time."""
 
 import logging
+from collections import Counter
 from collections.abc import Callable
 
 from django.conf import settings
-from django.db.models import F
+from django.db.models import Exists, F, OuterRef, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.transport import PeerError
 from replication.core.job_state import JobSpec, assigned_node
 from replication.jobs.controls import start
-from replication.jobs.turns import Turn, run_jobs
+from replication.jobs.turns import TURN_SECONDS_MAX, Turn, run_jobs
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import ControlError
 from replication.log.senders import Sender
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
-from replication.log.status import member_progress
+from replication.log.status import member_progress, rule_index
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -27,15 +28,18 @@ from replication.models import (
     JobState,
     Lane,
     LaneState,
+    ReplicationRegion,
 )
 from replication.regions.copying import copy_removal
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, identity, process_state, stopping
 from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
 PROBE_INTERVAL_SECONDS = 30.0
+# For each region in one round.
+FAILED_TURNS_MAX = 3
 _probed_at: dict[str, float] = process_state.resettable({})
 
 
@@ -54,9 +58,29 @@ def run_job_round() -> bool:
 
 
 def _run_local_jobs() -> bool:
+    """Give turns to this node's jobs. Thousands of new rules must not keep other jobs waiting."""
     running = CopyJob.objects.filter(state=JobState.RUNNING)
-    waiting_longest = running.order_by(F("worked_at").asc(nulls_first=True), "name")
-    return run_jobs(job for job in waiting_longest if is_assigned_here(job.name, job.node))
+    running = running.order_by(F("worked_at").asc(nulls_first=True), "name")
+    others = running.exclude(kind=CopyKind.BACKFILL)
+    is_cut_off = run_jobs(job for job in others if is_assigned_here(job.name, job.node))
+    return _run_backfills(running.filter(kind=CopyKind.BACKFILL)) or is_cut_off
+
+
+def _run_backfills(waiting_longest: QuerySet[CopyJob]) -> bool:
+    """Run copy jobs of rules for one turn's time; return whether more can follow at once."""
+    ends_at = clock.monotonic() + TURN_SECONDS_MAX
+    failures: Counter[str] = Counter()
+    is_cut_off = False
+    for pk, name, node, region in waiting_longest.values_list("pk", "name", "node", "region"):
+        # Each turn is logged for all members, so an outage must not cost a turn for each job.
+        if failures[region] >= FAILED_TURNS_MAX or not is_assigned_here(name, node):
+            continue
+        if clock.monotonic() >= ends_at or stopping.is_stopping():
+            return True
+        for job in CopyJob.objects.filter(pk=pk):
+            is_cut_off |= run_jobs([job])
+            failures[region] += job.state == JobState.RUNNING and bool(job.last_error)
+    return is_cut_off
 
 
 def has_work() -> bool:
@@ -85,8 +109,8 @@ def is_assigned_here(name: str, last: str = "") -> bool:
 def start_shared_rule_backfills() -> None:
     """Copy the objects of rules that were saved in another region, which copies only its own."""
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=False)
-    rules = rules.exclude(saved_in__in=["", settings.RS3GW_REGION]).select_related("region")
-    for rule in rules:
+    shared = [one for to in rule_index.enabled_rules().values() for one in to.saved_elsewhere]
+    for rule in rules.filter(name__in=shared).select_related("region"):
         since = clock.from_ms(rule.selects_since_ms)
         order = JobSpec(
             kind=CopyKind.BACKFILL, region=rule.region.name, bucket=rule.bucket, rule=rule.name
@@ -101,11 +125,12 @@ def start_due_comparisons() -> None:
     interval_seconds = settings.RS3GW_COMPARE_INTERVAL_SECONDS
     if not interval_seconds:
         return
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__is_enabled=True)
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, region=OuterRef("pk"))
     # Leave out regions that another job copies to: they still lack what it has not sent.
     copying = CopyJob.objects.filter(state=JobState.RUNNING).exclude(kind=CopyKind.LEAVE)
-    busy = copying.values_list("region", flat=True)
-    for name in sorted(set(rules.values_list("region__name", flat=True)) - set(busy)):
+    is_busy = Exists(copying.filter(region=OuterRef("name")))
+    due = ReplicationRegion.objects.filter(Exists(rules), ~is_busy, is_enabled=True)
+    for name in due.order_by("name").values_list("name", flat=True):
         order = JobSpec(kind=CopyKind.VERIFY, region=name)
         last = CopyJob.objects.filter(name=order.name).first()
         if last is not None:

@@ -261,9 +261,10 @@ def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
 
     A new time is later than that of any other rule. A new placement is also later than any write.
     """
-    newest = BucketReplicationConfig.objects.aggregate(
-        selects=Max("selects_since_ms", default=0), places=Max("places_since_ms", default=0)
-    )
+    # Two queries, because SQLite uses an index only for a single maximum.
+    rules = BucketReplicationConfig.objects
+    newest = rules.aggregate(selects=Max("selects_since_ms", default=0))
+    newest |= rules.aggregate(places=Max("places_since_ms", default=0))
     written_hlc = ClockShard.objects.aggregate(newest=Max("hlc", default=0))["newest"]
     now_ms = clock.now_ms()
     selects_ms = max(now_ms, newest["selects"] + 1)

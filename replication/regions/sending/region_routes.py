@@ -5,13 +5,14 @@ from collections.abc import Collection, Sequence
 from django.conf import settings
 
 from replication.core.region import rendezvous_order
-from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
+from replication.core.rules import Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners
 from replication.log.core.envelope import EVENTS_MAX
 from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
-from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.log.status import rule_index
+from replication.models import RegionKind, ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
@@ -22,12 +23,10 @@ from rs3gw.common import database, identity, process_state
 S3_EVENTS_MAX = 100
 S3_SMALL_BYTES_MAX = 16 * 2**20
 
-# Everything that a route is built from.
+# Everything that a route is built from; the region's row has the version of the rules.
 _SETTINGS = (
-    "SELECT r.*, p.*, c.* FROM replication_replicationregion r "
-    "LEFT JOIN replication_regionpairing p ON p.region = r.name "
-    "LEFT JOIN replication_bucketreplicationconfig c ON c.region_id = r.id AND c.is_enabled "
-    "WHERE r.name = %s AND r.is_enabled ORDER BY c.id"
+    "SELECT r.*, p.* FROM replication_replicationregion r "
+    "LEFT JOIN replication_regionpairing p ON p.region = r.name WHERE r.name = %s AND r.is_enabled"
 )
 _routes: dict[str, tuple[list[database.Row], Route | None]] = process_state.resettable({})
 
@@ -54,8 +53,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
     if region is None:
         return None
     # With the rules of deleted buckets, whose last changes may still wait.
-    enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
-    rules = sort_by_priority(rule.to_rule() for rule in enabled.select_related("region"))
+    rules = rule_index.rules_to(name).ranked
     if region.kind == RegionKind.S3:
         # An S3 endpoint does not count deletes, so the sender does.
         return Route(
@@ -72,7 +70,8 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
     select = _region_selector(rules, name, pairing_keys.agreed_shares(name))
     # Where tags decide, a change of tags is sent as two events: the object, and the change.
     may_double = any(rule.filter.depends_on_tags() for rule in rules)
-    return Route(connect, select, events_max=EVENTS_MAX // 2 if may_double else EVENTS_MAX)
+    events_max = EVENTS_MAX // 2 if may_double else EVENTS_MAX
+    return Route(connect, select, events_max=events_max, follows_rules=True)
 
 
 def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:

@@ -4,9 +4,11 @@ The response comes from this region's own index and no further region is asked, 
 loop.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from itertools import product
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, choose_rule, sort_by_priority
@@ -33,13 +35,23 @@ PIECE_BYTES = 4 * 2**20
 
 def is_being_copied(rule: Rule) -> bool:
     """Return whether a job still has to send objects of a rule that the log no longer has."""
+    return (
+        _copy_jobs(rule.region)
+        .filter(rule__in=("", rule.name), bucket__in=("", rule.bucket))
+        .exists()
+    )
+
+
+def copy_job_test(region: str) -> Callable[[str, str], bool]:
+    """Return `is_being_copied` for many rules to a region; it takes a bucket and a rule's name."""
+    jobs = set(_copy_jobs(region).order_by().values_list("bucket", "rule"))
+    return lambda bucket, rule: not jobs.isdisjoint(product(("", bucket), ("", rule)))
+
+
+def _copy_jobs(region: str) -> QuerySet[CopyJob]:
     return CopyJob.objects.filter(
-        kind__in=(CopyKind.BACKFILL, CopyKind.RESYNC),
-        state__in=OPEN_STATES,
-        region=rule.region,
-        rule__in=("", rule.name),
-        bucket__in=("", rule.bucket),
-    ).exists()
+        kind__in=(CopyKind.BACKFILL, CopyKind.RESYNC), state__in=OPEN_STATES, region=region
+    )
 
 
 @serve_encrypted(READ_ENTRY)

@@ -11,9 +11,8 @@ from cluster import transport as cluster_transport
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log.sending import lane_routes
-from replication.log.status import failures, selectors
+from replication.log.status import failures, rule_index, selectors
 from replication.models import (
-    BucketReplicationConfig,
     Comparison,
     CopyJob,
     CopyKind,
@@ -165,8 +164,7 @@ def _last_comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
     }
     copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
     regions = {job.region: (job.compared_at, job.is_equal) for job in copies}
-    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__name__in=regions)
-    rules = [row.to_rule() for row in rows.select_related("region")]
+    rules = [rule for name in regions for rule in rule_index.in_effect(name)]
     # A comparison from before a rule got its destination says nothing about that bucket.
     covered = coverage.coverage_by_rule(rules)
     for rule in rules:

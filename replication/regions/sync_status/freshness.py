@@ -19,13 +19,14 @@ from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
 from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
 from replication.regions.serving import region_requests
-from replication.regions.serving.read_answers import is_being_copied
+from replication.regions.serving.read_answers import copy_job_test
 from replication.regions.sync_status import rule_states
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import SealError
 
 REFRESH_INTERVAL_SECONDS = 2.0
 WAIT_SECONDS = 0.5
+_LAG_FIELDS = ("name", "bucket", "owner", "region", "destination_bucket", "rpo_seconds")
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
@@ -92,17 +93,20 @@ def _store_lags(asked_at: float, region: str, lags: list[RuleLag]) -> None:
 def _local_lags(region: str) -> list[RuleLag]:
     """Return for each rule to a region how long its oldest change has waited on this node."""
     rules = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
-    rules = rules.select_related("region")
+    rules = rules.prefetch_related("region").only(*_LAG_FIELDS)
     if not rules:
         return []
     states = rule_states.states_by_rule_id(rules)
     lanes = Lane.objects.filter(destination_kind="region", destination=region)
     lane_states = set(lanes.values_list("state", flat=True))
     is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
+    is_being_copied = copy_job_test(region)
     return [
         (
             row.destination_bucket or row.bucket,
-            states[row.pk].lag_seconds if is_known and not is_being_copied(row.to_rule()) else None,
+            states[row.pk].lag_seconds
+            if is_known and not is_being_copied(row.bucket, row.name)
+            else None,
             row.rpo_seconds or settings.RS3GW_LAG_TARGET_SECONDS,
         )
         for row in rules

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from django.conf import settings
+from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
@@ -16,7 +17,7 @@ from replication.log.core.link_report_format import (
     links_from_json,
 )
 from replication.log.sending import event_transport
-from replication.log.status import link_reports
+from replication.log.status import link_reports, rule_index
 from replication.models import (
     BucketReplicationConfig,
     DestinationKind,
@@ -27,7 +28,7 @@ from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleLis
 from replication.regions.sending import region_routes
 from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status.core import rule_loops
-from replication.regions.sync_status.core.rule_loops import Edge, Place, edges_visible_to
+from replication.regions.sync_status.core.rule_loops import Edge, Place
 from replication.regions.transforms.core.event_rewriting import body_steps
 
 logger = logging.getLogger(__name__)
@@ -56,8 +57,20 @@ def edge_of(rule: Rule) -> Edge:
 
 
 def local_edges() -> list[Edge]:
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
-    return [edge_of(row.to_rule()) for row in rules]
+    rules = [rule for name in rule_index.enabled_rules() for rule in rule_index.in_effect(name)]
+    return [edge_of(rule) for rule in sorted(rules, key=lambda r: (r.bucket, -r.priority, r.name))]
+
+
+def _regions_visible_to(asking: str) -> frozenset[str]:
+    """Return the regions that have a bucket in common with one; these two are among them."""
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    to_asking = rules.filter(region__name=asking)
+    if not to_asking.exists():
+        return frozenset()
+    others = ReplicationRegion.objects.exclude(name=asking).values_list("pk", "name")
+    common = rules.filter(Exists(to_asking.filter(bucket=OuterRef("bucket"))))
+    third = [name for pk, name in others if common.filter(region=pk).exists()]
+    return frozenset({settings.RS3GW_REGION, asking, *third})
 
 
 def _paired_regions() -> list[event_transport.Destination]:
@@ -103,8 +116,7 @@ def overview() -> Topology:
 
 def links_response(asking: str) -> LinkList:
     """Return the links that a paired region may see: to regions that it shares buckets with."""
-    edges = edges_visible_to(asking, local_edges())
-    visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
+    visible = _regions_visible_to(asking)
     members = [
         report.links
         for report in link_reports.recent_reports()

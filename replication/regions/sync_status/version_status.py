@@ -17,14 +17,15 @@ from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind
 from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
 from replication.core.rules import Rule, sort_by_priority
+from replication.log import bucket_owners
 from replication.log.core.applied_by_all import ranges_of
 from replication.log.entries import entry_properties
 from replication.log.sending import drain, link_breakers
+from replication.log.status import rule_index
 from replication.log.status.member_progress import SHARD_MASK
 from replication.models import (
     OPEN_STATES,
     AppliedActor,
-    BucketReplicationConfig,
     CopyJob,
     Delivery,
     DeliveryState,
@@ -45,8 +46,7 @@ from replication.regions.sync_status.core.status_from_lanes import (
     report_to_json,
 )
 from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
-from rs3gw.common.cache import Expiring
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.cache import Expiring, cached
 from rs3gw.storage.core.objects import Entry
 
 logger = logging.getLogger(__name__)
@@ -63,11 +63,6 @@ _LANES = (
     "ORDER BY e.position LIMIT 1) "
     "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
-)
-_rule_times = prepared(
-    BucketReplicationConfig.objects.filter(is_enabled=True).values_list(
-        "region__name", "selects_since_ms"
-    )
 )
 Report = Mapping[str, Mapping[int, Progress]]
 
@@ -89,7 +84,7 @@ def replication_status(bucket_name: str, entry: Entry) -> Arrival | None:
     """Return the replication status of a version; None if no rule copies it."""
     if is_replica(entry):
         return Arrival(ArrivalStatus.REPLICA)
-    rules = _rules.get().get(bucket_name)
+    rules = _rules_of(bucket_name)
     if not rules:
         return None
     regions: dict[str, ArrivalStatus] = {}
@@ -114,9 +109,8 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
 
 
 def _read_not_copied() -> frozenset[str]:
-    return coverage.rules_with_misplaced_copies(
-        [rule for rules in _rules.get().values() for rule in rules]
-    )
+    edited = coverage.buckets_with_several_runs()
+    return coverage.rules_with_misplaced_copies([r for name in edited for r in _rules_of(name)])
 
 
 def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]]:
@@ -144,12 +138,15 @@ def _progress(region: str, actor: int) -> Progress:
     return own.get(actor) or _reports.find(region, actor) or Progress()
 
 
-def _read_rules() -> dict[str, list[Rule]]:
-    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
-    by_bucket: dict[str, list[Rule]] = {}
-    for rule in sort_by_priority(row.to_rule() for row in rows):
-        by_bucket.setdefault(rule.bucket, []).append(rule)
-    return by_bucket
+def _rules_of(bucket_name: str) -> list[Rule]:
+    rules = [rule for to in _rules.get().values() for rule in to.by_bucket.get(bucket_name, ())]
+    owner = _owner(bucket_name) if rules else None
+    return sort_by_priority(rule for rule in rules if owner is None or rule.owner in ("", owner))
+
+
+@cached
+def _owner(bucket_name: str) -> str | None:
+    return bucket_owners.current_owner(bucket_name)
 
 
 def _read_remote_writers() -> frozenset[int]:
@@ -163,7 +160,7 @@ def _read_remote_writers() -> frozenset[int]:
 def read_local_progress() -> dict[str, dict[int, Progress]]:
     """Return how far this node's own changes were sent, by region and writer."""
     # Read in this order, or a change could be reported as delivered too early.
-    rules_at = _rule_change_times_ms()
+    rules_at = {name: to.changed_at_ms for name, to in rule_index.enabled_rules().items()}
     lanes = database.fetch_all(_LANES, ())
     if not lanes:
         return {}
@@ -179,13 +176,6 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
             through if end is None else min(through, end), waiting, failed, rules_at.get(region, 0)
         )
     return report
-
-
-def _rule_change_times_ms() -> dict[str, int]:
-    newest: dict[str, int] = {}
-    for region, since_ms in _rule_times():
-        newest[region] = max(since_ms, newest.get(region, 0))
-    return newest
 
 
 def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
@@ -222,7 +212,7 @@ def _omitted_from_report() -> Q:
 
 _refusals = Expiring(_read_refusals, FRESH_SECONDS)
 _not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
-_rules = Expiring(_read_rules, FRESH_SECONDS)
+_rules = Expiring(rule_index.enabled_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
 _own = Expiring(read_local_progress, OWN_FRESH_SECONDS)
 

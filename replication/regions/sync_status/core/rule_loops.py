@@ -6,7 +6,6 @@ unless it forwards. So rings end by themselves, and a chain needs a forwarding r
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from itertools import product
 from typing import Any
 
 
@@ -82,18 +81,31 @@ def transforming_loop_problem(edge: Edge, others: Iterable[Edge]) -> str:
     )
 
 
+def _by_source(edges: list[Edge]) -> dict[Place, list[Edge]]:
+    leaving: dict[Place, list[Edge]] = {}
+    for edge in edges:
+        leaving.setdefault(edge.source, []).append(edge)
+    return leaving
+
+
 def _transforming_loop_warnings(edges: list[Edge]) -> list[str]:
-    problems = {transforming_loop_problem(edge, edges) for edge in edges if edge.changes_bodies}
+    leaving = _by_source(edges)
+    problems = {
+        transforming_loop_problem(edge, leaving.get(edge.target, ()))
+        for edge in edges
+        if edge.changes_bodies
+    }
     return sorted(f"{problem}." for problem in problems if problem)
 
 
 def _one_way_warnings(edges: list[Edge]) -> list[str]:
     """Return the pairs where a third region writes to both and only one direction is copied."""
     pairs = {(edge.source, edge.target) for edge in edges}
+    sources = {edge.source for edge in edges}
     return [
         f"{source} is copied to {target}, but writes to the destination are not copied back."
         for source, target in sorted(pairs)
-        if (target, source) not in pairs and any(edge.source == target for edge in edges)
+        if (target, source) not in pairs and target in sources
     ]
 
 
@@ -101,8 +113,9 @@ def _broken_chain_warnings(edges: list[Edge]) -> list[str]:
     """Return the ends of chains whose middle does not forward."""
     direct = {(edge.source, edge.target) for edge in edges}
     problems = set()
-    for first, second in product(edges, edges):
-        is_chain = first.target == second.source and first.source != second.target
+    leaving = _by_source(edges)
+    for first, second in ((one, two) for one in edges for two in leaving.get(one.target, ())):
+        is_chain = first.source != second.target
         if is_chain and not second.forwards and (first.source, second.target) not in direct:
             problems.add(
                 f"Data written to {first.source} does not reach {second.target}: turn on "

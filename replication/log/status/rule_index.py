@@ -1,0 +1,120 @@
+"""Keeps the enabled rules in memory, so that frequent work does not read thousands of rows.
+
+Each change of a rule gives the regions a new `rules_version`. Until then, a lookup is one query.
+"""
+
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from django.conf import settings
+
+from replication.core.rules import Rule, sort_by_priority
+from replication.models import BucketReplicationConfig
+from rs3gw.common import database, process_state
+
+SINGLE_READS_MAX = 500
+_VERSIONS = "SELECT id, name, rules_version FROM replication_replicationregion"
+_ROWS = (
+    "SELECT id, c.* FROM replication_bucketreplicationconfig c WHERE region_id = %s AND is_enabled"
+)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class RegionRules:
+    """The enabled rules to one region, with those of deleted buckets. Threads share it.
+
+    Attributes:
+        ranked: All of them, in the order of their priority.
+        by_bucket: Those of each bucket, in the same order.
+        buckets_with_prefix: The buckets of those whose filter has a fixed key prefix.
+        saved_elsewhere: The names of those that another region has saved last.
+        changed_at_ms: When the selection of any of them last changed.
+    """
+
+    ranked: Sequence[Rule] = ()
+    by_bucket: Mapping[str, Sequence[Rule]] = field(default_factory=dict)
+    by_name: Mapping[str, Rule] = field(default_factory=dict)
+    buckets_with_prefix: frozenset[str] = frozenset()
+    saved_elsewhere: Sequence[str] = ()
+    changed_at_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _ParsedRow:
+    columns: database.Row
+    rule: Rule
+    saved_in: str
+
+
+@dataclass(frozen=True, slots=True)
+class _Loaded:
+    version: database.Row
+    rows: Mapping[int, _ParsedRow]
+    rules: RegionRules
+
+
+NO_RULES = RegionRules()
+_loaded: dict[str, _Loaded] = process_state.resettable({})
+_lock = threading.Lock()
+
+
+def enabled_rules() -> dict[str, RegionRules]:
+    """Return the rules to each region that has any; the objects stay until a rule changes."""
+    versions = database.fetch_all(_VERSIONS, ())
+    current = {version[1]: _current(version).rules for version in versions}
+    return {region: rules for region, rules in current.items() if rules.ranked}
+
+
+def rules_to(region: str) -> RegionRules:
+    return enabled_rules().get(region, NO_RULES)
+
+
+def in_effect(region: str) -> list[Rule]:
+    """Return the rules to a region but those whose bucket's name has passed to another account."""
+    rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    names = set(rows.order_by().values_list("name", flat=True))
+    return [rule for rule in rules_to(region).ranked if rule.name in names]
+
+
+def _current(version: database.Row) -> _Loaded:
+    region = version[1]
+    known = _loaded.get(region)
+    if known is None or known.version != version:
+        with _lock:
+            known = _loaded.get(region)
+            if known is None or known.version != version:
+                # The version was read first, so the next call notices a change made in between.
+                rows = _read_rows(version[0], known.rows if known else {})
+                known = _loaded[region] = _Loaded(version, rows, _index(rows))
+    return known
+
+
+def _read_rows(region_id: int, known: Mapping[int, _ParsedRow]) -> dict[int, _ParsedRow]:
+    """Read a region's rules. Parsing is the slow part, so unchanged rows are reused."""
+    stored = {row[0]: row for row in database.fetch_all(_ROWS, (region_id,))}
+    rows = {pk: known[pk] for pk, row in stored.items() if pk in known and known[pk].columns == row}
+    changed = stored.keys() - rows.keys()
+    models = BucketReplicationConfig.objects.filter(region=region_id, is_enabled=True).order_by()
+    if len(changed) <= SINGLE_READS_MAX:
+        models = models.filter(pk__in=changed)
+    for model in models.prefetch_related("region"):
+        if model.pk in changed:
+            rows[model.pk] = _ParsedRow(stored[model.pk], model.to_rule(), model.saved_in)
+    return rows
+
+
+def _index(rows: Mapping[int, _ParsedRow]) -> RegionRules:
+    ranked = sort_by_priority(row.rule for row in rows.values())
+    by_bucket: dict[str, list[Rule]] = {}
+    for rule in ranked:
+        by_bucket.setdefault(rule.bucket, []).append(rule)
+    local = ("", settings.RS3GW_REGION)
+    return RegionRules(
+        ranked=ranked,
+        by_bucket=by_bucket,
+        by_name={rule.name: rule for rule in ranked},
+        buckets_with_prefix=frozenset(r.bucket for r in ranked if r.filter.fixed_prefix()),
+        saved_elsewhere=[r.rule.name for r in rows.values() if r.saved_in not in local],
+        changed_at_ms=max((rule.selects_since_ms for rule in ranked), default=0),
+    )
