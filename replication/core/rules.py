@@ -91,6 +91,7 @@ class Rule:
         priority_class: Priority of its traffic on the link.
         rpo_seconds: Longest time that a change should wait; 0 for no target.
         read_through: Whether that region reads objects from here that have not arrived yet.
+        is_mirror: Whether a mirror keeps it; it then outranks the bucket's other rules.
         since_hlc: Only objects written from this time on are sent; 0 for all.
         selects_since_ms: When its selection last changed, in ms since 1970.
         places_since_ms: When its filter or the keys there last changed. Pausing it, or switching it
@@ -121,6 +122,7 @@ class Rule:
     priority_class: PriorityClass = PriorityClass.NORMAL
     rpo_seconds: int = 0
     read_through: bool = False
+    is_mirror: bool = False
     since_hlc: int = 0
     revision: int = 0
     selects_since_ms: int = 0
@@ -184,7 +186,7 @@ class Rule:
 
 
 def sort_by_priority(rules: Iterable[Rule]) -> list[Rule]:
-    return sorted(rules, key=lambda rule: (-rule.priority, rule.name))
+    return sorted(rules, key=lambda rule: (not rule.is_mirror, -rule.priority, rule.name))
 
 
 def object_properties(event: ReplicationEvent) -> ObjectProperties:

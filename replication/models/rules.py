@@ -140,6 +140,13 @@ class BucketReplicationConfig(models.Model):
         db_default=False,
         help_text="Clients of that region can read objects that have not arrived there yet.",
     )
+    is_mirror = models.BooleanField(
+        "part of a mirror",
+        default=False,
+        db_default=False,
+        editable=False,
+        help_text="A mirror keeps this rule; it cannot be deleted or narrowed.",
+    )
     home = models.CharField(
         "shared by",
         max_length=63,

@@ -122,6 +122,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
             "region": region,
             "home": home,
             "saved_in": str(value.get("saved_in", "")),
+            "is_mirror": not home and value.get("is_mirror") is True,
             "since_hlc": int(value.get("since_hlc", 0)),
             "revision": int(value.get("revision", 1)),
             "selects_since_ms": max(since_ms, int(value.get("selects_since_ms", 0))),

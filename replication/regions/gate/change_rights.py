@@ -49,6 +49,8 @@ def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEven
 def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     if event.kind == EventKind.CREATE_BUCKET:
         return event if admitted.way is AdmissionMode.SAME_BUCKET else Refusal("duplicate")
+    if admitted.is_adopted:
+        return event
     name = copy_policies.setting_of(event)
     if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
         return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})

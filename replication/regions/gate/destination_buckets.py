@@ -7,7 +7,7 @@ from django.conf import settings
 from replication.log import bucket_state
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor, Register
-from replication.regions import pairing_keys
+from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.gate import s3_rules
@@ -46,6 +46,13 @@ class Admitted:
         """Whether the source's account may write there only because the bucket was opened."""
         return self.way in (AdmissionMode.OPENED, AdmissionMode.BY_POLICY)
 
+    @property
+    def is_adopted(self) -> bool:
+        """Whether a mirror has taken in the bucket here as the source's copy."""
+        incarnation = str(self.bucket.incarnation) if self.bucket else ""
+        is_fed = self.source.is_mirrored and self.way is AdmissionMode.OWN_BUCKET
+        return is_fed and any(incarnation in mirror.adopted for mirror in mirror_terms.active())
+
 
 def admit_source(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
     """Decide about the changes that a paired region sends for one of its buckets.
@@ -71,6 +78,8 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
     way = bucket_admission.admit_bucket(
         source, holder, sender=region, has_same_accounts=has_same_accounts, is_known=is_known
     )
+    if source.is_mirrored and bucket is not None and _is_name_taken(region, bucket, way):
+        return Refused(f"the name {source.name} is taken by another bucket")
     if isinstance(way, Refused):
         return way
     if holder is None and not is_known and _may_lose_name(source):
@@ -82,6 +91,14 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
         is_copy and _has_local_default_retention(bucket)
     )
     return Admitted(source, way, bucket, incarnation, is_copy, gives_retention)
+
+
+def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) -> bool:
+    """Return whether the bucket that has the name of a mirror's bucket is unrelated to it."""
+    if way is not AdmissionMode.OWN_BUCKET:
+        return way is not AdmissionMode.SAME_BUCKET
+    mirror = mirror_terms.active_with(region)
+    return mirror is None or not mirror_terms.has_bucket(mirror, holder)
 
 
 def find_destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:

@@ -11,7 +11,7 @@ from cluster.peer.serving import Caller, parsing_request, serve
 from cluster.rpc import call
 from replication.log import bucket_state
 from replication.log.sending import event_transport
-from replication.models import RegionKind, ReplicationRegion
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.gate import destination_buckets
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.region_endpoints import PERMISSION, PermissionAnswer
@@ -20,6 +20,7 @@ from replication.regions.transforms.core.event_rewriting import BucketMapping
 from rs3gw.storage.models import Bucket
 
 REASON_CHARS_MAX = 500
+MIRROR_ADVICE = "Leave the bucket out of the mirror, or have the other bucket deleted there."
 REFUSAL_ADVICE = (
     "Choose another destination bucket, or have it opened: by an admin there, or by a bucket "
     "policy that allows s3:ReplicateObject."
@@ -53,7 +54,10 @@ def request_permission(
         settings.RS3GW_REGION, bucket.name, region, destination_bucket or bucket.name
     )
     incarnation = str(bucket.incarnation)
+    rules = BucketReplicationConfig.objects.filter(region=row, bucket=bucket.name)
+    is_mirrored = rules.filter(is_mirror=True).exists()
     question = {
+        "is_mirrored": is_mirrored,
         "name": passage.other_bucket,
         "incarnation": passage.incarnation(incarnation),
         "owner": bucket.owner,
@@ -67,7 +71,8 @@ def request_permission(
         return None
     refusal = reply["refusal"][:REASON_CHARS_MAX]
     if refusal:
-        return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {REFUSAL_ADVICE}")
+        advice = MIRROR_ADVICE if is_mirrored else REFUSAL_ADVICE
+        return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {advice}")
     return Permission(is_allowed=True, takes_access_settings=reply["is_copy"])
 
 

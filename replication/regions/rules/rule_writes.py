@@ -1,7 +1,7 @@
 """Saves, pauses and deletes rules, for all nodes of this region."""
 
 from collections.abc import Collection
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Unpack
 
 from django.conf import settings
@@ -24,7 +24,7 @@ from replication.models import (
 from replication.regions import destinations, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.shares import Share, register_of
-from replication.regions.rules import rule_preview
+from replication.regions.rules import mirror_guard, rule_preview
 from replication.regions.sending import region_routes
 from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status import topology
@@ -37,6 +37,14 @@ from replication.regions.transforms.core.event_rewriting import (
 )
 from rs3gw.common import clock, hlc
 from rs3gw.storage.models import ClockShard
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorMark:
+    """Whether a rule belongs to a mirror, and the time of the oldest writes that it sends."""
+
+    is_mirror: bool
+    since_hlc: int = 0
 
 
 def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
@@ -72,6 +80,10 @@ def validate_rule(
     # A rule that waits for its bucket has nothing to do with those of deleted buckets.
     staying = [row for row in rows.values() if row.name not in replaced]
     others = [row.to_rule() for row in staying if row.owner in ("", rule.owner)]
+    if stored is not None and stored.is_mirror:
+        rule = replace(rule, is_mirror=stored.bucket == bucket and stored.region == region)
+        mirror_guard.check_edit(stored.to_rule(), rule)
+    mirror_guard.check_siblings(rule, others)
     try:
         check_rule(rule, others)
         check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
@@ -117,6 +129,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     copies_existing: bool | None = None,
     left: OnDeselect | None = None,
     sends_offer: bool = True,
+    mark: MirrorMark | None = None,
     author: str = "",
     **options: Unpack[RuleOptions],
 ) -> BucketReplicationConfig:
@@ -130,6 +143,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
             a new rule.
         left: Whether to keep or remove copies that the rule no longer selects.
         sends_offer: Whether to tell the region now that it may read through.
+        mark: Set by a mirror that makes, takes in or releases the rule.
         options: As in `replication.core.rules.Rule`; omitted ones get their defaults.
 
     Raises:
@@ -139,6 +153,10 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     wanted, stored = validate_rule(name=name, bucket=bucket, region=region, **options)
     former, home = (stored.to_rule(), stored.home) if stored else (None, "")
     wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
+    if mark is not None:
+        wanted = replace(wanted, is_mirror=mark.is_mirror, since_hlc=mark.since_hlc)
+    elif former is not None:
+        mirror_guard.check_edit(former, wanted)
     is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
     negotiate_with_region(wanted, region, sends_offer=sends_offer and is_in_effect)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
@@ -154,6 +172,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         "bucket": bucket,
         "region": region.name,
         "since_hlc": wanted.since_hlc,
+        **({"is_mirror": True} if wanted.is_mirror else {}),
         "revision": 1 if former is None else former.revision + 1,
         "selects_since_ms": selects_since_ms,
         "places_since_ms": places_since_ms,
@@ -278,5 +297,7 @@ def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
 
 def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     """Remove a rule, also in a region that shares it. Its copies stay."""
+    if rule.is_mirror:
+        mirror_guard.check_delete(rule.to_rule())
     scope, name = register_of(Share.RULES, rule.name, rule.home)
     delete_register(scope=scope, name=name, author=author)

@@ -82,7 +82,8 @@ class RegionSender(PeerSender):
                 passage = event_rewriting.bucket_mapping(rule, settings.RS3GW_REGION)
                 # This lets the receiver distinguish a recreated bucket from an unrelated one.
                 same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
-                there = {"name": passage.other_bucket, "same_as": same_as}
+                there: dict[str, object] = {"name": passage.other_bucket, "same_as": same_as}
+                there |= {"is_mirrored": True} if rule.is_mirror else {}
                 records[passage.incarnation(incarnation)] = {**record, **there}
             else:
                 records[incarnation] = dict(record)

@@ -12,6 +12,7 @@ from django.http import HttpResponse
 from replication.core.rules import OnDeselect, Rule, sort_by_priority
 from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.grants import endpoint_buckets
 from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_draft import LOCAL_NODE_VARIABLE, S3Call
@@ -53,11 +54,16 @@ def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     return str(setting["role"]), from_json(setting["rules"])
 
 
+def _visible_rules(bucket_name: str) -> list[Rule]:
+    """Return a bucket's rules without those that a mirror made, which S3 cannot change."""
+    return [rule for rule in selectors.rules_of(bucket_name) if not is_made_by_mirror(rule)]
+
+
 def aws_command_of(rule: Rule) -> S3Call:
     """Return the AWS command that adds this rule to those of its bucket."""
     bucket = storage.find_bucket(rule.bucket)
     role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)
-    others = [other for other in selectors.rules_of(rule.bucket) if other.name != rule.name]
+    others = [other for other in _visible_rules(rule.bucket) if other.name != rule.name]
     text = put_command(
         rule.bucket,
         role,
@@ -70,7 +76,7 @@ def aws_command_of(rule: Rule) -> S3Call:
 def get_replication(request: S3Request) -> HttpResponse:
     """Return every rule of the bucket, also those that were made in the admin."""
     bucket = request.bucket
-    rules = selectors.rules_of(bucket.name)
+    rules = _visible_rules(bucket.name)
     if not rules:
         raise S3Error(
             "ReplicationConfigurationNotFoundError", "The replication configuration was not found"
@@ -90,7 +96,7 @@ def put_replication(request: S3Request) -> HttpResponse:
             "InvalidRequest",
             "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
         )
-    rules = selectors.rules_of(bucket.name)
+    rules = _visible_rules(bucket.name)
     plan = plan_put(
         bucket.name,
         documents,
@@ -153,7 +159,7 @@ def _check_versioning(plan: Plan) -> list[str]:
 
 def _apply_plan(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str) -> None:
     """Save and delete rules on every node."""
-    for row in BucketReplicationConfig.objects.filter(name__in=plan.removes):
+    for row in BucketReplicationConfig.objects.filter(name__in=plan.removes, is_mirror=False):
         rule_writes.delete_rule(rule=row, author=author)
     for rule in plan.saves:
         rule_writes.save_rule(
@@ -169,11 +175,11 @@ def _apply_plan(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author:
 
 
 def delete_replication(request: S3Request) -> HttpResponse:
-    """Delete every rule of the bucket, also those that were made in the admin."""
+    """Delete every rule of the bucket, also those from the admin, but not a mirror's."""
     bucket, author = request.bucket, request.caller.access_key_id
     claiming = endpoint_buckets.rules_without_claim(bucket.owner, selectors.rules_of(bucket.name))
     endpoint_buckets.claim_buckets(bucket.owner, claiming, author=author)
-    for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name):
+    for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name, is_mirror=False):
         rule_writes.delete_rule(rule=row, author=author)
     if SETTING in bucket_settings.for_bucket(bucket).texts:
         return delete_setting(SETTING)(request)

@@ -22,6 +22,7 @@ class Source:
         home_region: The region in which it was created.
         same_as: The other incarnations of its name and owner there. None if the sender's release
             does not say.
+        is_mirrored: Whether a mirror sends it, whose changes must not go into unrelated buckets.
     """
 
     name: str
@@ -29,6 +30,7 @@ class Source:
     account: str
     home_region: str
     same_as: frozenset[str] | None = None
+    is_mirrored: bool = False
 
     @classmethod
     def from_record(cls, incarnation: str, record: Mapping[str, Any]) -> "Source":
@@ -40,6 +42,7 @@ class Source:
             account=str(record["owner"]),
             home_region=str(record["region"]),
             same_as=None if same_as is None else frozenset(map(str, same_as)),
+            is_mirrored=record.get("is_mirrored") is True,
         )
 
 

@@ -75,6 +75,7 @@ class RuleSerializer(ModelSerializer):
             "refusal",
             "owner",
             "bucket_status",
+            "is_mirror",
             "home",
             "revision",
         ]
