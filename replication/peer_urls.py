@@ -7,6 +7,7 @@ from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission
+from replication.regions.mirrors import progress, state_exchange
 from replication.regions.serving import allowed_buckets, read_answers
 from replication.regions.sync_status import freshness
 from replication.repair import peer_views as repair
@@ -22,6 +23,7 @@ urlpatterns = [
     *routes(regions.check_invitation, regions.pair, regions.next_key, regions.shares),
     *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
     *routes(regions.canary, regions.trace, permission.handle_permission_request),
+    *routes(state_exchange.handle_state, progress.handle_report),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(
         allowed_buckets.handle_region_offer,

@@ -10,6 +10,7 @@ from replication.regions.delete_guard import api as held_deletes
 from replication.regions.failover import api as failover
 from replication.regions.grants import api as grants
 from replication.regions.importing import api as imports
+from replication.regions.mirrors import api as mirrors
 from replication.regions.openings import api as openings
 from replication.regions.outages import api as outages
 from replication.regions.rules.api import preview_view, rule_views
@@ -78,5 +79,6 @@ urlpatterns = [
     api_path("refusals/dismiss", openings.DismissRefusalsView.as_view(), name="refusals-dismiss"),
     *failover.urlpatterns,
     *grants.urlpatterns,
+    *mirrors.urlpatterns,
     *router.urls,
 ]

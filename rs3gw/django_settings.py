@@ -45,6 +45,7 @@ INSTALLED_APPS = [
 TASK_MODULES = [
     "cluster.tasks",
     "replication.regions.failover.tasks",
+    "replication.regions.mirrors.tasks",
     "replication.regions.tasks",
     "replication.repair.catch_up",
     "replication.tasks",

@@ -44,6 +44,7 @@ from replication.regions.failover import drills, main_sites
 from replication.regions.gate import s3_rules
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
+from replication.regions.mirrors import mirror_states
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
@@ -165,6 +166,7 @@ def _define_registers() -> None:
     job_registers.define_registers()
     main_sites.define_registers()
     mirror_terms.define_registers()
+    mirror_states.define_registers()
     drills.define_registers()
     grant_rows.define_registers()
     openings.define_registers()

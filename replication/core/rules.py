@@ -146,7 +146,8 @@ class Rule:
         """Return everything that decides which changes are sent where, but not how."""
         place = (self.bucket, self.region, self.target_bucket)
         kinds = (self.delete_markers, self.version_deletes, self.replica_changes, self.forwards)
-        return (*place, self.filter, self.renames, *kinds, self.is_enabled, self.is_paused)
+        states = (self.is_enabled, self.is_paused, self.is_mirror)
+        return (*place, self.filter, self.renames, *kinds, *states)
 
     def log_covered(self, written_at_ms: int, retention_seconds: float) -> bool:
         """Return whether the log still had changes of that time when the rule began.

@@ -15,7 +15,7 @@ from replication.regions.delete_guard.hold_registers import (
     apply_hold,
 )
 from replication.regions.grants import earlier_rules
-from rs3gw.common import clock
+from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
 
@@ -60,6 +60,9 @@ def apply_region(name: str, value: registers.Value) -> None:
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
+    if not (value or {}).get("is_mirror"):
+        # The rule may have been in the way of a mirror, which now checks its buckets again.
+        cache.invalidate()
     if value is not None:
         region_rows.write_rule(name, value)
         earlier_rules.on_rule_saved(name, value)

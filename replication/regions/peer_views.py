@@ -14,6 +14,7 @@ from replication.log.peer_views import UnknownBucket
 from replication.regions import share_agreements
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_answers
+from replication.regions.mirrors import mirror_steps
 from replication.regions.region_endpoints import (
     CHECK_INVITATION,
     COPIES,
@@ -71,13 +72,16 @@ def check_invitation(_: Caller, __: None) -> Addresses:
 @serve(PAIR, {ControlError: 409, pairing.NotInvited: 409})
 def pair(caller: Caller, request: PairRequest) -> PairAnswer:
     """Pair with a region that has a token."""
+    invite_id = caller.scope.partition(":")[2]
     with parsing_request():
-        return pairing.accept_region(
-            caller.scope.partition(":")[2],
+        answer = pairing.accept_region(
+            invite_id,
             region=request["region"],
             endpoints=request["endpoints"],
             shares=request.get("shares"),
         )
+    mirror_steps.offer_to_invited(invite_id, request["region"])
+    return answer
 
 
 @serve(NEXT_KEY, {SealError: 400})

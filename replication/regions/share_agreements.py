@@ -9,7 +9,6 @@ from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from django.conf import settings
 
@@ -26,7 +25,7 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions import pairing_keys, shared_rows
+from replication.regions import mirror_terms, pairing_keys, shared_rows
 from replication.regions.core import shares as core
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import HOMED, SHARED_SCOPE, OfferDecision, Share, Shares
@@ -54,15 +53,31 @@ def share_with_region(
         wanted = core.check_shares(shares)
     except ValueError as error:
         raise ControlError(str(error)) from None
-    ours = core.with_start_times(offered_shares(region.name)[0], wanted, clock.now_ms())
-    _save_our_offer(region.name, ours, author)
+    if mirror_terms.active_with(region.name) and (needed := core.MIRROR_SHARES - wanted):
+        raise ControlError(
+            f"The mirror with {region.name} needs the shares {', '.join(sorted(needed))}. "
+            "Keep them, or end the mirror first."
+        )
+    save_offer(region.name, wanted, author=author)
     try:
-        message = _exchange_offers(region, ours)
+        exchange_offers(region, author=author)
     except cluster_transport.PeerError as error:
         why = error.message.rstrip(".")
         return f"{region.name} was not updated: {why}. Save this again when it answers."
-    _record_their_offer(region.name, message, author)
     return ""
+
+
+def save_offer(region: str, shares: Collection[str], *, author: str) -> None:
+    """Set this region's offer of valid kinds, without telling the other region."""
+    ours = core.with_start_times(offered_shares(region)[0], map(Share, shares), clock.now_ms())
+    _save_our_offer(region, ours, author)
+
+
+def exchange_offers(region: ReplicationRegion, *, author: str) -> None:
+    """Send this region's offer and record the other region's; raises `PeerError`."""
+    client = event_transport.reachable_client(region_routes.destination_of(region))
+    message = call(client, SHARES, dict(_offer_message(offered_shares(region.name)[0])))
+    _record_their_offer(region.name, message, author)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,12 +131,6 @@ def _offer_message(ours: Shares) -> Mapping[str, object]:
     """Return an offer with this node's clock, so that the other region's next write is later."""
     stamp = ClockShard.objects.filter(shard=CONTROL_SHARD).values_list("hlc", flat=True).first()
     return {"shares": dict(ours), "hlc": stamp or 0}
-
-
-def _exchange_offers(region: ReplicationRegion, ours: Shares) -> dict[str, Any]:
-    """Send this region's offer and return the other region's; raises `PeerError`."""
-    client = event_transport.reachable_client(region_routes.destination_of(region))
-    return call(client, SHARES, dict(_offer_message(ours)))
 
 
 def _record_their_offer(region: str, message: Mapping[str, object], author: str) -> None:

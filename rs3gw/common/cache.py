@@ -36,8 +36,8 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
     @wraps(read)
     def lookup(name: str) -> T:
         # The version is taken first: what was read during a change is out of date afterwards.
-        version, now, known = _version()[:], clock.monotonic(), values.get(name)
-        if known is not None and known[0] == version and 0 <= now - known[1] < FRESH_SECONDS:
+        seen, now, known = _version()[:], clock.monotonic(), values.get(name)
+        if known is not None and known[0] == seen and 0 <= now - known[1] < FRESH_SECONDS:
             return known[2]
         value = read(name)
         # Other threads will answer from it without asking the database. Reads go on if the
@@ -48,7 +48,7 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
             values.clear()
         # Anonymous clients can ask for any name, so long ones are not cached.
         if len(name) <= 128:
-            values[name] = (version, now, value)
+            values[name] = (seen, now, value)
         return value
 
     return lookup
@@ -82,6 +82,11 @@ def invalidate() -> None:
     forget()
     # Until then, other threads still read and cache the old row.
     transaction.on_commit(forget)
+
+
+def version() -> bytes:
+    """Return a value that is another one after each `invalidate`."""
+    return _version()[:]
 
 
 @process_state.on_reset

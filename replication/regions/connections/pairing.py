@@ -68,6 +68,10 @@ def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS)
     return token.to_text()
 
 
+def invite_id_of(token: str) -> str:
+    return PairingToken.from_text(token).invite_id
+
+
 def invite_secrets(invite_id: str) -> Sequence[str]:
     """Return the secret of an invitation that can still be used, for its signature."""
     open_invites = PairingInvite.objects.filter(used_by="", expires_at__gt=clock.utcnow())

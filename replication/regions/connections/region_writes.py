@@ -20,7 +20,8 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import grant_rows, share_agreements
+from replication.regions import grant_rows, mirror_terms, share_agreements
+from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.core.shares import (
     ENDPOINT,
     ENDPOINTS_MAX,
@@ -85,6 +86,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         raise ControlError("A new region needs a pairing key: the same one on both sides.")
     had_same_accounts = current is None or current.has_same_accounts
     if has_same_accounts is False and had_same_accounts:
+        _refuse_if_mirrored(name, "it needs the same accounts")
         openings.require_gate_on_all_nodes()
     if current is None or not current.sealed_pairing_key:
         # A node of an older release may have removed a former region of this name.
@@ -101,6 +103,18 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     return ReplicationRegion.objects.get(name=name)
 
 
+def _is_in_use(rule: BucketReplicationConfig) -> bool:
+    return not (bucket_status(rule).is_lost or is_made_by_mirror(rule.to_rule()))
+
+
+def _refuse_if_mirrored(region: str, why: str) -> None:
+    if mirror_terms.active_with(region):
+        raise ControlError(
+            f"End the mirror with {region} first, because {why}: on the page Mirrors, or with "
+            f"`rs3gw mirror end {region}`."
+        )
+
+
 def delete_region(
     *, region: ReplicationRegion, rules: Sequence[str] = (), author: str = ""
 ) -> None:
@@ -111,6 +125,7 @@ def delete_region(
     Raises:
         ControlError: Another rule, an import or a storage class uses it; nothing was removed.
     """
+    _refuse_if_mirrored(region.name, "it needs that region")
     if tier := StorageClass.objects.filter(endpoint=region.name).first():
         raise ControlError(
             f"The storage class {tier} keeps its objects at {region}. Remove that class first."
@@ -122,7 +137,7 @@ def delete_region(
         )
     rows = BucketReplicationConfig.objects.filter(region=region)
     unnamed = rows.exclude(name__in=rules)
-    if others := [rule.name for rule in unnamed if not bucket_status(rule).is_lost][:5]:
+    if others := [rule.name for rule in unnamed if _is_in_use(rule)][:5]:
         raise ControlError(f"These rules still copy to {region}: {', '.join(others)}.")
     for rule in rows:
         delete_rule(rule=rule, author=author)

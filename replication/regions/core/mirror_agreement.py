@@ -50,7 +50,9 @@ class Mirror(Terms):
         mirror_id: The same in both regions; a mirror that is offered after an end has a new one.
         revisions: All terms that it has had, oldest first. Empty if they never changed.
         adopted: Incarnations of buckets that the accepting region made itself, and into which a
-            rule of the origin already copied. Only that region knows them.
+            rule of the origin already copied.
+        foreign: Names that a rule of the origin already copied into another account's bucket.
+        offer_id: The offer that was accepted last.
     """
 
     region: str
@@ -58,6 +60,8 @@ class Mirror(Terms):
     mirror_id: str = ""
     revisions: tuple[Terms, ...] = ()
     adopted: frozenset[str] = frozenset()
+    foreign: frozenset[str] = frozenset()
+    offer_id: str = ""
 
     def has_bucket(
         self, name: str, *, own: str, made_in: str, made_at_ms: int, incarnation: str
@@ -78,6 +82,8 @@ class Mirror(Terms):
             "mirror_id": self.mirror_id,
             "revisions": [terms.terms_json() for terms in self.revisions],
             "adopted": sorted(self.adopted),
+            "foreign": sorted(self.foreign),
+            "offer_id": self.offer_id,
         }
 
 
@@ -86,7 +92,7 @@ def parse_terms(value: Mapping[str, Any]) -> Terms:
         include=tuple(value.get("include", ())),
         exclude=tuple(value.get("exclude", ())),
         writes=value.get("writes", WRITES_MAIN),
-        since_ms=value.get("since_ms", 0),
+        since_ms=int(value.get("since_ms", 0)),
     )
 
 
@@ -101,7 +107,9 @@ def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
         since_ms=terms.since_ms,
         mirror_id=value.get("mirror_id", ""),
         revisions=tuple(map(parse_terms, value.get("revisions", ()))),
-        adopted=frozenset(value.get("adopted", ())),
+        adopted=frozenset(map(str, value.get("adopted", ()))),
+        foreign=frozenset(map(str, value.get("foreign", ()))),
+        offer_id=str(value.get("offer_id", "")),
     )
 
 

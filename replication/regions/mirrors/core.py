@@ -1,0 +1,301 @@
+"""Compares the terms of mirrors, and merges what two regions know of their mirror.
+
+Terms get wider only when the partner accepts an offer. Either region may narrow them or end the
+mirror alone, and the other one follows when it hears of that.
+"""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from typing import Any
+
+from replication.core.filters import ReplicationFilter
+from replication.core.rules import Rule, sort_by_priority
+from replication.regions.core.mirror_agreement import (
+    WRITES_BOTH,
+    WRITES_MAIN,
+    Mirror,
+    Terms,
+    parse_mirror,
+    parse_terms,
+)
+from replication.regions.core.mirror_rule_checks import alteration
+
+PATTERNS_MAX = 200
+ENDED_IDS_MAX = 20
+_PATTERN = re.compile(r"[a-z0-9.*?-]{1,63}")
+_ID = re.compile(r"[0-9a-f]{1,32}")
+
+
+def make_terms(
+    include: Iterable[str] = (), exclude: Iterable[str] = (), writes: str = WRITES_MAIN
+) -> Terms:
+    """Return terms with sorted patterns; raises `ValueError` if they are invalid."""
+    terms = Terms(include=_patterns(include), exclude=_patterns(exclude), writes=writes)
+    if writes not in (WRITES_MAIN, WRITES_BOTH):
+        raise ValueError(f'writes is "{WRITES_MAIN}" or "{WRITES_BOTH}"')
+    return terms
+
+
+def _patterns(given: Iterable[str]) -> tuple[str, ...]:
+    patterns = sorted(set(given))
+    if len(patterns) > PATTERNS_MAX:
+        raise ValueError(f"give at most {PATTERNS_MAX} patterns")
+    for pattern in patterns:
+        if not _PATTERN.fullmatch(pattern):
+            raise ValueError(
+                f"{pattern[:70]!r} is not a pattern of bucket names; use lower-case letters, "
+                "digits, dots, hyphens, * and ?, as in logs-*"
+            )
+    return tuple(patterns)
+
+
+def terms_of(terms: Terms) -> Terms:
+    """Return only the patterns and `writes`, so that terms can be compared."""
+    return Terms(include=terms.include, exclude=terms.exclude, writes=terms.writes)
+
+
+def gives_more(former: Terms, wanted: Terms) -> bool:
+    """Return whether new terms may cover more buckets, or change which regions take writes."""
+    includes_more = not _are_within(wanted.include or ("*",), former.include or ("*",))
+    excludes_less = not _are_within(former.exclude, wanted.exclude)
+    return includes_more or excludes_less or wanted.writes != former.writes
+
+
+def _are_within(patterns: Iterable[str], others: Sequence[str]) -> bool:
+    # A ? in the wider pattern would match a * in the narrower one.
+    return all(
+        any(one == other or ("?" not in other and fnmatchcase(one, other)) for other in others)
+        for one in patterns
+    )
+
+
+def common_terms(ours: Terms, theirs: Terms) -> Terms:
+    """Return terms that cover no bucket which either of them leaves out."""
+    theirs = replace(terms_of(theirs), writes=ours.writes)
+    if not gives_more(theirs, ours):
+        return terms_of(ours)
+    if not gives_more(ours, theirs):
+        return theirs
+    include = {one for one in ours.include if _are_within([one], theirs.include or ("*",))}
+    include |= {one for one in theirs.include if _are_within([one], ours.include or ("*",))}
+    is_empty = not include and bool(ours.include or theirs.include)
+    exclude = {"*"} if is_empty else {*ours.exclude, *theirs.exclude}
+    return replace(theirs, include=tuple(sorted(include)), exclude=tuple(sorted(exclude)))
+
+
+def with_terms(mirror: Mirror, terms: Terms, now_ms: int) -> Mirror:
+    """Return a mirror that has other terms from now on."""
+    if terms_of(terms) == terms_of(mirror):
+        return mirror
+    earlier = mirror.revisions or (replace(terms_of(mirror), since_ms=mirror.since_ms),)
+    return replace(
+        mirror,
+        include=terms.include,
+        exclude=terms.exclude,
+        writes=terms.writes,
+        revisions=(*earlier, replace(terms_of(terms), since_ms=now_ms)),
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offer:
+    """Terms that the region `origin` has offered, for a new mirror or for the existing one."""
+
+    offer_id: str
+    origin: str
+    terms: Terms
+    offered_ms: int
+    is_declined: bool = False
+
+    def to_json(self) -> dict[str, object]:
+        return {
+            **self.terms.terms_json(),
+            "offer_id": self.offer_id,
+            "origin": self.origin,
+            "offered_ms": self.offered_ms,
+            "is_declined": self.is_declined,
+        }
+
+    @classmethod
+    def from_json(cls, value: Mapping[str, Any]) -> "Offer":
+        return cls(
+            offer_id=_checked_id(value["offer_id"]),
+            origin=str(value["origin"]),
+            terms=_checked_terms(value),
+            offered_ms=int(value["offered_ms"]),
+            is_declined=value.get("is_declined") is True,
+        )
+
+
+def _checked_id(text: str) -> str:
+    if not _ID.fullmatch(text):
+        raise ValueError("an ID is not hexadecimal")
+    return text
+
+
+def _checked_terms(value: Mapping[str, Any]) -> Terms:
+    terms = parse_terms(value)
+    # Merged terms have the patterns of both regions, so their number is not checked.
+    if not all(map(_PATTERN.fullmatch, (*terms.include, *terms.exclude))):
+        raise ValueError("a pattern is invalid")
+    return replace(terms_of(terms), writes=make_terms(writes=terms.writes).writes)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class State:
+    """What a region knows of its mirror with another one.
+
+    Attributes:
+        ended: IDs of the latest mirrors that ended, and of offers that will never be accepted.
+    """
+
+    mirror: Mirror | None = None
+    offer: Offer | None = None
+    ended: tuple[str, ...] = ()
+
+    @property
+    def open_offer(self) -> Offer | None:
+        return None if self.offer is None or self.offer.is_declined else self.offer
+
+    def without_offer(self) -> "State":
+        """Return the state after the offer was withdrawn, declined or replaced."""
+        return replace(self, offer=None).with_ended(self.offer.offer_id) if self.offer else self
+
+    def without_mirror(self) -> "State":
+        state = replace(self.without_offer(), mirror=None)
+        return state.with_ended(self.mirror.mirror_id) if self.mirror else state
+
+    def with_ended(self, ended_id: str) -> "State":
+        ended = tuple(dict.fromkeys((*self.ended, ended_id)))
+        return replace(self, ended=ended[-ENDED_IDS_MAX:])
+
+    def to_json(self) -> dict[str, object]:
+        return {
+            "mirror": self.mirror and self.mirror.to_json(),
+            "offer": self.offer and self.offer.to_json(),
+            "ended": list(self.ended),
+        }
+
+    @classmethod
+    def from_json(cls, region: str, value: Mapping[str, Any]) -> "State":
+        """Parse a state; may raise `KeyError`, `TypeError`, `ValueError` or `AttributeError`."""
+        mirror, offer = value.get("mirror"), value.get("offer")
+        if mirror:
+            _checked_terms(mirror)
+        return cls(
+            mirror=parse_mirror(region, mirror) if mirror else None,
+            offer=Offer.from_json(offer) if offer else None,
+            ended=tuple(map(str, value.get("ended", ())))[-ENDED_IDS_MAX:],
+        )
+
+
+def accepted(
+    state: State, region: str, at_ms: int, *, adopted: Iterable[str], foreign: Iterable[str]
+) -> State:
+    """Return the state after its offer was accepted."""
+    offer = state.offer
+    assert offer is not None
+    first = Mirror(
+        region=region,
+        origin=offer.origin,
+        mirror_id=offer.offer_id,
+        include=offer.terms.include,
+        exclude=offer.terms.exclude,
+        writes=offer.terms.writes,
+        since_ms=at_ms,
+    )
+    mirror = with_terms(state.mirror or first, offer.terms, at_ms)
+    mirror = replace(
+        mirror,
+        offer_id=offer.offer_id,
+        adopted=mirror.adopted.union(adopted),
+        foreign=mirror.foreign.union(foreign),
+    )
+    return replace(state, mirror=mirror, offer=None)
+
+
+def merge(ours: State, theirs: State, *, own: str, region: str, now_ms: int) -> State:
+    """Return this region's state after it has heard that of `region`."""
+    if ours.mirror and ours.mirror.mirror_id in theirs.ended:
+        ours = ours.without_mirror()
+    offer, mirror = ours.open_offer, theirs.mirror
+    if offer and offer.origin == own and mirror and mirror.offer_id == offer.offer_id:
+        at_ms = int((mirror.revisions or (mirror,))[-1].since_ms)
+        ours = accepted(ours, region, at_ms, adopted=mirror.adopted, foreign=mirror.foreign)
+    return _merge_offers(_merge_terms(ours, theirs, now_ms), theirs, own, region)
+
+
+def _merge_terms(ours: State, theirs: State, now_ms: int) -> State:
+    mirror, other = ours.mirror, theirs.mirror
+    if mirror is None or other is None or mirror.mirror_id != other.mirror_id:
+        return ours
+    terms = common_terms(mirror, other)
+    if mirror.offer_id in theirs.ended:
+        # The origin withdrew its offer just before this region accepted it.
+        terms = replace(terms, writes=(mirror.revisions[-2:] or (mirror,))[0].writes)
+        mirror = replace(mirror, offer_id=str(other.offer_id))
+    elif mirror.offer_id != other.offer_id:
+        # One region has yet to hear that wider terms were accepted.
+        return ours
+    return replace(ours, mirror=with_terms(mirror, terms, now_ms))
+
+
+def _merge_offers(ours: State, theirs: State, own: str, region: str) -> State:
+    if ours.offer and ours.offer.offer_id in theirs.ended:
+        declined = replace(ours.offer, is_declined=True)
+        ours = replace(ours, offer=declined if declined.origin == own else None)
+    offer, known = theirs.open_offer, ours.open_offer
+    if offer is None or offer.origin != region or offer.offer_id in ours.ended:
+        return ours
+    if ours.mirror and (ours.mirror.origin == own or ours.mirror.offer_id == offer.offer_id):
+        return ours
+    if known and (known.origin == own or known.offered_ms >= offer.offered_ms):
+        return ours
+    return replace(ours, offer=offer)
+
+
+def blocking_reason(rules: Sequence[Rule], feeder: Rule | None) -> str:
+    """Return why a mirror cannot copy a bucket, and what to do; "" if it can.
+
+    Args:
+        rules: The bucket's rules to the other region.
+        feeder: A rule that copies another bucket to this one's name there.
+    """
+    if any(rule.is_mirror for rule in rules):
+        return ""
+    for rule in rules:
+        if problem := alteration(rule):
+            return (
+                f"The rule {rule.name} {problem} in {rule.region}, so the mirror cannot copy this "
+                "bucket. Delete that rule, or leave the bucket out."
+            )
+    if feeder is not None:
+        return (
+            f"The rule {feeder.name} copies {feeder.bucket} to this name in {feeder.region}. "
+            "Change that rule, or leave the bucket out."
+        )
+    return ""
+
+
+def rule_to_take_in(own_rules: Sequence[Rule]) -> Rule | None:
+    """Return the rule of a bucket that becomes the mirror's; None if it needs a new one."""
+    ranked = sort_by_priority(own_rules)
+    return next((r for r in ranked if r.is_mirror or r.filter == ReplicationFilter()), None)
+
+
+def completed(rule: Rule, *, forwards: bool) -> Rule:
+    """Return a rule that sends everything; its limits, targets and pause stay."""
+    return replace(
+        rule,
+        is_mirror=True,
+        is_enabled=True,
+        filter=ReplicationFilter(),
+        transforms=(),
+        delete_markers=True,
+        version_deletes=True,
+        replica_changes=True,
+        encryption=True,
+        forwards=rule.forwards or forwards,
+    )

@@ -1,0 +1,219 @@
+"""Gives each bucket of a mirror its rule, and releases the rules that no mirror needs any more.
+
+The work is done in batches, by one node. It is safe for two nodes to do it at once: both give a new
+rule the same name.
+"""
+
+import logging
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from django.conf import settings
+
+from replication.core.rules import OnDeselect, Rule
+from replication.log.writes.register_writes import delete_register
+from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
+from replication.regions import mirror_terms
+from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
+from replication.regions.core.shares import RULE_SCOPE
+from replication.regions.mirror_terms import Mirror
+from replication.regions.mirrors import core
+from replication.regions.rules import rule_writes
+from replication.regions.rules.rule_writes import MirrorMark
+from rs3gw.common import cache, clock, hlc, process_state
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+logger = logging.getLogger(__name__)
+AUTHOR = "mirror"
+BATCH_SECONDS = 2.0
+RETRY_SECONDS = 30.0
+CLEANUP_INTERVAL_SECONDS = 3600.0
+_ROWS = BucketReplicationConfig.objects.select_related("region")
+Step = Callable[[], None]
+
+
+@dataclass(frozen=True, slots=True)
+class _LastPass:
+    """When another pass is needed: if the inputs change, or at the monotonic time `due`."""
+
+    inputs: object
+    due: float
+
+
+_last_pass: dict[str, _LastPass] = process_state.resettable({})
+
+
+class RulesTo:
+    """This region's rules to another region, by the buckets that they apply to."""
+
+    def __init__(self, region: str) -> None:
+        self._by_bucket: dict[str, list[Rule]] = defaultdict(list)
+        self._feeders: dict[str, Rule] = {}
+        self._shared: set[str] = set()
+        for row in _ROWS.filter(region__name=region):
+            rule = row.to_rule()
+            self._by_bucket[rule.bucket].append(rule)
+            if rule.target_bucket != rule.bucket:
+                self._feeders[rule.target_bucket] = rule
+            if row.home:
+                self._shared.add(rule.name)
+
+    def of(self, bucket: Bucket) -> list[Rule]:
+        return [r for r in self._by_bucket.get(bucket.name, ()) if r.owner in ("", bucket.owner)]
+
+    def to_take_in(self, bucket: Bucket) -> Rule | None:
+        return core.rule_to_take_in([r for r in self.of(bucket) if r.name not in self._shared])
+
+    def marked(self) -> list[Rule]:
+        return [rule for rules in self._by_bucket.values() for rule in rules if rule.is_mirror]
+
+    def blocking_reason(self, bucket: Bucket) -> str:
+        return core.blocking_reason(self.of(bucket), self._feeders.get(bucket.name))
+
+    def copies_to_other_account(self, mirror: Mirror, bucket: Bucket) -> bool:
+        """Return whether an earlier rule copies a bucket into another account's bucket there."""
+        rules = self.of(bucket) if bucket.name in mirror.foreign else []
+        return bool(rules) and not any(rule.is_mirror for rule in rules)
+
+
+def served_buckets() -> list[Bucket]:
+    rows = Bucket.objects.filter(state__in=SERVED_STATES)
+    return list(rows.only("name", "owner", "region", "created_at", "incarnation"))
+
+
+def is_pass_due() -> bool:
+    """Return whether buckets, rules or mirrors may have changed; this reads no buckets."""
+    last = _last_pass.get("")
+    return last is None or last.inputs != _inputs() or clock.monotonic() >= last.due
+
+
+def _inputs() -> object:
+    # Each change of a bucket, a mirror or an ordinary rule empties the cache.
+    return cache.version(), [(one, _sends_all(one)) for one in mirror_terms.active()]
+
+
+def _sends_all(mirror: Mirror) -> bool:
+    return mirror.origin == settings.RS3GW_REGION or mirror_terms.sends_all_buckets(mirror)
+
+
+def run_batch(seconds: float = BATCH_SECONDS) -> bool:
+    """Create, complete and release rules for a while; return whether more work is left."""
+    inputs, wait_seconds = _inputs(), float("inf")
+    steps, has_lost_rules = _plan()
+    deadline = clock.monotonic() + seconds
+    for step in steps:
+        if clock.monotonic() > deadline:
+            return True
+        try:
+            step()
+        except Rs3gwError as error:
+            logger.warning("a rule of a mirror was not saved: %s", error.message)
+            wait_seconds = RETRY_SECONDS
+    if has_lost_rules:
+        wait_seconds = min(wait_seconds, CLEANUP_INTERVAL_SECONDS)
+    _last_pass[""] = _LastPass(inputs, clock.monotonic() + wait_seconds)
+    return False
+
+
+def _plan() -> tuple[list[Step], bool]:
+    """Return the steps that are due, and whether rules of deleted buckets are kept for now."""
+    mirrors = {mirror.region: mirror for mirror in mirror_terms.active()}
+    unneeded = _ROWS.filter(is_mirror=True).exclude(region__name__in=mirrors)
+    steps: list[Step] = [partial(_release, row.to_rule()) for row in unneeded]
+    if not mirrors:
+        return steps, False
+    # The newest first: a new bucket does not wait for thousands of existing ones.
+    newest_first = sorted(served_buckets(), key=lambda bucket: bucket.created_at, reverse=True)
+    buckets = {bucket.name: bucket for bucket in newest_first}
+    names = set(BucketReplicationConfig.objects.values_list("name", flat=True))
+    has_lost_rules = False
+    for mirror in mirrors.values():
+        rules = RulesTo(mirror.region)
+        steps += _steps_for_buckets(mirror, newest_first, rules, names)
+        for rule in rules.marked():
+            if _is_surplus(mirror, rule, buckets, rules):
+                steps.append(partial(_release, rule))
+            elif rule.bucket not in buckets or rule not in rules.of(buckets[rule.bucket]):
+                has_lost_rules = True
+    return steps, has_lost_rules
+
+
+def _steps_for_buckets(
+    mirror: Mirror, buckets: Sequence[Bucket], rules: RulesTo, names: set[str]
+) -> Iterator[Step]:
+    own, sends_all = settings.RS3GW_REGION, _sends_all(mirror)
+    for bucket in buckets:
+        if not (sends_all or bucket.region == own) or not mirror_terms.has_bucket(mirror, bucket):
+            continue
+        if not sends_all and str(bucket.incarnation) in mirror.adopted:
+            continue
+        if rules.blocking_reason(bucket) or rules.copies_to_other_account(mirror, bucket):
+            continue
+        existing, since_hlc = rules.to_take_in(bucket), _oldest_write_hlc(mirror, bucket)
+        rule = existing or Rule(
+            name=new_rule_name(bucket.name, mirror.region, names),
+            bucket=bucket.name,
+            region=mirror.region,
+            since_hlc=since_hlc,
+        )
+        # The origin passes the writes of one standby on to the others.
+        wanted = core.completed(rule, forwards=mirror.origin == own)
+        wanted = replace(wanted, since_hlc=min(rule.since_hlc, since_hlc))
+        if wanted != existing:
+            yield partial(_save, wanted)
+
+
+def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
+    """Return from when on a bucket's writes are sent; 0 for all."""
+    is_older = bucket.created_at < clock.from_ms(mirror.since_ms)
+    # Deletes in a copy from before the mirror, such as by lifecycle, must not reach the originals.
+    return hlc.pack(mirror.since_ms) if is_older and mirror.origin == mirror.region else 0
+
+
+def _is_surplus(mirror: Mirror, rule: Rule, buckets: Mapping[str, Bucket], rules: RulesTo) -> bool:
+    bucket = buckets.get(rule.bucket)
+    if not mirror.covers(rule.bucket):
+        return True
+    if bucket is None or rule not in rules.of(bucket):
+        return _has_sent_last_changes(rule)
+    return not mirror_terms.has_bucket(mirror, bucket) or rule != rules.to_take_in(bucket)
+
+
+def _has_sent_last_changes(rule: Rule) -> bool:
+    """Return whether the changes of a rule's deleted bucket have left the log."""
+    kept_from_ms = clock.now_ms() - int(settings.RS3GW_EVENT_RETENTION_SECONDS * 1000)
+    generations = Bucket.objects.filter(name=rule.bucket, delete_hlc__isnull=False)
+    if generations.filter(delete_hlc__gte=hlc.pack(max(0, kept_from_ms))).exists():
+        return False
+    incarnations = [str(one) for one in generations.values_list("incarnation", flat=True)]
+    events = ReplicationEventRecord.objects.filter(bucket=rule.bucket)
+    return not events.filter(bucket_incarnation__in=incarnations).exists()
+
+
+def _save(rule: Rule) -> None:
+    # The mirror may have ended since this step was planned.
+    mirror = mirror_terms.active_with(rule.region)
+    if rule.is_mirror and (mirror is None or not mirror.covers(rule.bucket)):
+        return
+    rule_writes.save_rule(
+        name=rule.name,
+        bucket=rule.bucket,
+        region=ReplicationRegion.objects.get(name=rule.region),
+        left=OnDeselect.KEEP,
+        sends_offer=False,
+        mark=MirrorMark(rule.is_mirror, rule.since_hlc),
+        author=AUTHOR,
+        **rule.options(),
+    )
+
+
+def _release(rule: Rule) -> None:
+    """Delete a rule that a mirror made; make one that it took in an ordinary rule again."""
+    if is_made_by_mirror(rule):
+        delete_register(scope=RULE_SCOPE, name=rule.name, author=AUTHOR)
+    else:
+        _save(replace(rule, is_mirror=False))

@@ -1,0 +1,87 @@
+"""Stores what this region knows of its mirrors and offers, and the shares that they need."""
+
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication import engine
+from replication.log import registers
+from replication.log.writes.register_writes import delete_register, put_register
+from replication.regions import mirror_terms, share_agreements
+from replication.regions.core.shares import MIRROR_SHARES
+from replication.regions.mirrors.core import Offer, State
+
+OFFER_SCOPE = "mirror-offer"
+# The offer that a pairing token carries, by the ID of its invitation.
+TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
+# The shares that this region offers only because of the mirror.
+SHARES_SCOPE = "mirror-shares"
+
+
+def define_registers() -> None:
+    for scope in (OFFER_SCOPE, TOKEN_SCOPE, SHARES_SCOPE):
+        registers.define(scope, lambda *_: None)
+
+
+def read(region: str) -> State:
+    offers = registers.read(OFFER_SCOPE, region) or {}
+    return State.from_json(region, {**offers, "mirror": registers.read(mirror_terms.SCOPE, region)})
+
+
+def read_all() -> dict[str, State]:
+    """Return the states that have a mirror or an offer, by the other region."""
+    regions = sorted(registers.read_all([OFFER_SCOPE, mirror_terms.SCOPE]))
+    states = {region: read(region) for region in regions}
+    return {region: state for region, state in states.items() if state.mirror or state.offer}
+
+
+def save(region: str, former: State, state: State, *, author: str) -> None:
+    """Store a changed state, and wait briefly until the other nodes have it."""
+    if former.mirror and not state.mirror:
+        # First: while the mirror lasts, it keeps the standby's own people out of these shares.
+        _withdraw_shares(region, author)
+    events = []
+    if state.mirror != former.mirror:
+        value = state.mirror.to_json() if state.mirror else None
+        events += [put_register(scope=mirror_terms.SCOPE, name=region, value=value, author=author)]
+    if (state.offer, state.ended) != (former.offer, former.ended):
+        value = replace(state, mirror=None).to_json()
+        events += [put_register(scope=OFFER_SCOPE, name=region, value=value, author=author)]
+    if state.mirror and state.mirror.origin == settings.RS3GW_REGION:
+        offer_shares(region, author=author)
+    for event in events:
+        engine.wait_for_members(event)
+
+
+def offer_shares(region: str, *, author: str) -> None:
+    """Add what a mirror needs to this region's offer of shares."""
+    offered = set(share_agreements.offered_shares(region)[0])
+    if missing := {share.value for share in MIRROR_SHARES} - offered:
+        value = {"shares": sorted(missing | _added_shares(region))}
+        put_register(scope=SHARES_SCOPE, name=region, value=value, author=author)
+        share_agreements.save_offer(region, offered | missing, author=author)
+
+
+def _withdraw_shares(region: str, author: str) -> None:
+    if added := _added_shares(region):
+        offered = set(share_agreements.offered_shares(region)[0])
+        share_agreements.save_offer(region, offered - added, author=author)
+        delete_register(scope=SHARES_SCOPE, name=region, author=author)
+
+
+def _added_shares(region: str) -> set[str]:
+    shares = (registers.read(SHARES_SCOPE, region) or {}).get("shares")
+    return set(shares) if isinstance(shares, list) else set()
+
+
+def save_token_offer(invite_id: str, offer: Offer, *, author: str) -> None:
+    put_register(scope=TOKEN_SCOPE, name=invite_id, value=offer.to_json(), author=author)
+
+
+def take_token_offer(invite_id: str, *, author: str) -> Offer | None:
+    """Return the offer that a pairing token carries, and forget it."""
+    value = registers.read(TOKEN_SCOPE, invite_id)
+    if value is None:
+        return None
+    delete_register(scope=TOKEN_SCOPE, name=invite_id, author=author)
+    return Offer.from_json(value)

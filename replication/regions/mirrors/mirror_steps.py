@@ -1,0 +1,282 @@
+"""The steps that an admin takes: offer, accept, change, decline and end a mirror."""
+
+import secrets
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from typing import TypeVar
+
+from django.conf import settings
+
+from cluster.errors import PeerError, PeerRefused
+from replication.log.errors import ControlError, StaleEdit
+from replication.models import ReplicationRegion
+from replication.regions.connections import pairing
+from replication.regions.core.mirror_agreement import WRITES_MAIN, Terms
+from replication.regions.mirrors import (
+    core,
+    mirror_rules,
+    mirror_states,
+    preconditions,
+    progress,
+    state_exchange,
+)
+from replication.regions.mirrors.core import Offer, State
+from replication.regions.mirrors.progress import NoSuchMirror
+from rs3gw.common import clock
+
+# The other nodes of a region learn a new pairing key a moment after the one that paired.
+NEW_KEY_WAIT_SECONDS = 5.0
+NEW_KEY_RETRY_SECONDS = 0.25
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorInvitation:
+    """A pairing token that carries the offer of a mirror: shown once, for a single use."""
+
+    token: str
+    command: str
+
+
+def checked_terms(
+    include: Iterable[str] = (), exclude: Iterable[str] = (), writes: str = WRITES_MAIN
+) -> Terms:
+    try:
+        return core.make_terms(include, exclude, writes)
+    except ValueError as error:
+        raise ControlError(f"These terms are invalid: {error}.") from None
+
+
+def offer(region: str, terms: Terms, *, author: str) -> str:
+    """Offer a mirror to a paired region, or change the terms of the existing one.
+
+    Terms that give no more than the accepted ones apply at once. Return a warning if the other
+    region has yet to hear of that, else "".
+
+    Raises:
+        ControlError: There can be no such mirror, or the other region does not answer.
+    """
+    state = mirror_states.read(region)
+    if state.mirror and not core.gives_more(state.mirror, terms):
+        narrowed = core.with_terms(state.mirror, terms, clock.now_ms())
+        changed = state if state.mirror.origin == region else state.without_offer()
+        return _apply_alone(region, state, replace(changed, mirror=narrowed), author)
+    _refuse_if(_role_refusal(region, state) or preconditions.pair_refusal(region, is_origin=True))
+    is_repeated = state.open_offer is not None and state.open_offer.terms == terms
+    offered = state if is_repeated else replace(state.without_offer(), offer=_new_offer(terms))
+    theirs, refusal = _ask(region, lambda row: state_exchange.send_state(row, offered))
+    _refuse_if(refusal)
+    if not is_repeated:
+        # A mirror that the other region has ended must not take the new offer with it.
+        state_exchange.merge_state(region, replace(theirs, offer=None))
+        state = mirror_states.read(region)
+        _refuse_if(_role_refusal(region, replace(theirs, offer=theirs.open_offer)))
+        offered = replace(state.without_offer(), offer=offered.offer)
+        mirror_states.save(region, state, offered, author=author)
+    return ""
+
+
+def _role_refusal(region: str, state: State) -> str:
+    if state.mirror and state.mirror.origin == region:
+        return (
+            f"This region keeps the mirror of {region}, and can only leave buckets out. Offer "
+            f"wider terms or other writes in {region}, and accept them here."
+        )
+    if state.open_offer and state.open_offer.origin == region:
+        return f"{region} has offered a mirror to this region. Accept or decline that offer first."
+    return ""
+
+
+def _new_offer(terms: Terms) -> Offer:
+    own = settings.RS3GW_REGION
+    return Offer(offer_id=secrets.token_hex(8), origin=own, terms=terms, offered_ms=clock.now_ms())
+
+
+def change(
+    region: str,
+    *,
+    include: Iterable[str] | None = None,
+    exclude: Iterable[str] | None = None,
+    writes: str | None = None,
+    author: str,
+) -> str:
+    """Change some terms of a mirror or offer, as `offer` does; the others stay."""
+    former = _current_terms(region)
+    terms = checked_terms(
+        former.include if include is None else include,
+        former.exclude if exclude is None else exclude,
+        writes or former.writes,
+    )
+    return offer(region, terms, author=author)
+
+
+def leave_out(region: str, bucket: str, *, author: str) -> str:
+    """Add a bucket's name, or a pattern, to those that a mirror leaves out."""
+    return change(region, exclude=(*_current_terms(region).exclude, bucket), author=author)
+
+
+def _current_terms(region: str) -> Terms:
+    state = mirror_states.read(region)
+    if state.mirror:
+        return state.mirror
+    if state.offer is None:
+        raise NoSuchMirror(region)
+    return state.offer.terms
+
+
+def fetch_offer(region: str) -> Offer | None:
+    """Return the offer that a region makes now, and store it; None if it makes none.
+
+    Raises:
+        ControlError: This region cannot keep its mirror, or that region does not answer.
+    """
+    _refuse_if(preconditions.pair_refusal(region, is_origin=False))
+    ours = mirror_states.read(region)
+    theirs, _ = _ask(region, lambda row: state_exchange.send_state(row, ours))
+    state_exchange.merge_state(region, theirs)
+    known = mirror_states.read(region).open_offer
+    return known if known and known.origin == region and known == theirs.open_offer else None
+
+
+def accept(region: str, *, offer_id: str = "", author: str) -> str:
+    """Accept a region's offer; return a warning if it has yet to hear of that, else "".
+
+    Args:
+        offer_id: The offer that the admin has seen; "" for the present one.
+
+    Raises:
+        NoSuchMirror: There is no offer.
+        StaleEdit: The offer is another one than `offer_id`.
+        ControlError: There can be no such mirror, or the other region does not answer.
+    """
+    if region not in preconditions.paired_regions():
+        raise NoSuchMirror(region)
+    present, state = fetch_offer(region), mirror_states.read(region)
+    if present is None:
+        if state.mirror and state.mirror.origin == region:
+            return _announce(region, author)
+        if state.mirror or state.open_offer and state.open_offer.origin != region:
+            raise ControlError(f"This region made the offer. Accept it in {region}.")
+        raise NoSuchMirror(region)
+    if offer_id not in ("", present.offer_id):
+        raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
+    report = _ask(region, lambda _: progress.fetch_report(region, for_offer=True))
+    # This region takes up its role first, so that it is ready for the first change that arrives.
+    return _apply_alone(region, state, _accepted(region, state, report), author)
+
+
+def _accepted(region: str, state: State, report: progress.Report) -> State:
+    local = mirror_rules.served_buckets()
+    # Every bucket that is here now must count as older than the mirror.
+    made_ms = [round(one.created_at.timestamp() * 1000) for one in local if one.region != region]
+    at_ms = max(clock.now_ms(), max(made_ms, default=0) + 1)
+    mirror = core.accepted(state, region, at_ms, adopted=(), foreign=()).mirror
+    assert mirror is not None
+    fed = [one for one in progress.name_holders(mirror, report, local) if one.name in report["fed"]]
+    adopted = [str(one.incarnation) for one in fed if progress.is_adoptable(one, report)]
+    foreign = [one.name for one in fed if not progress.is_adoptable(one, report)]
+    return core.accepted(state, region, at_ms, adopted=adopted, foreign=foreign)
+
+
+def decline(region: str, *, author: str) -> str:
+    """Decline the other region's offer, or withdraw this region's; an accepted mirror stays."""
+    state = mirror_states.read(region)
+    if state.offer is None:
+        if state.mirror:
+            raise ControlError(f"The mirror with {region} has no open offer. You can end it.")
+        raise NoSuchMirror(region)
+    return _apply_alone(region, state, state.without_offer(), author)
+
+
+def end(region: str, *, author: str) -> str:
+    """End a mirror or its offer, even if the other region is down.
+
+    Copies stay and take writes again. The mirror's own rules and shares are removed.
+    """
+    state = mirror_states.read(region)
+    if state.mirror is None and state.offer is None:
+        raise NoSuchMirror(region)
+    return _apply_alone(region, state, state.without_mirror(), author)
+
+
+def invite(
+    terms: Terms, *, author: str, expires_seconds: float = pairing.EXPIRES_SECONDS
+) -> MirrorInvitation:
+    """Return a pairing token that offers a mirror to the region that uses it."""
+    _refuse_if(preconditions.own_refusal("", is_origin=True))
+    token = pairing.invite_region(author=author, expires_seconds=expires_seconds)
+    mirror_states.save_token_offer(pairing.invite_id_of(token), _new_offer(terms), author=author)
+    return MirrorInvitation(token, f"rs3gw mirror join {token}")
+
+
+def offer_to_invited(invite_id: str, region: str) -> None:
+    """Offer a mirror to a region that has just paired, if its token carries one."""
+    author, state = f"region {region}", mirror_states.read(region)
+    carried = mirror_states.take_token_offer(invite_id, author=author)
+    if carried is None or preconditions.pair_refusal(region, is_origin=True):
+        return
+    # A region that pairs again may have lost its data, so its mirror starts anew.
+    offered = replace(state.without_mirror(), offer=replace(carried, offered_ms=clock.now_ms()))
+    mirror_states.save(region, state, offered, author=author)
+
+
+def pair_for_offer(token: str, *, author: str) -> Offer:
+    """Pair with the region that made a token, and return the offer that it carries."""
+    region = pairing.read_token(token).region
+    _refuse_if(preconditions.own_refusal(region, is_origin=False))
+    pairing.join_region(token, author=author)
+    if carried := fetch_offer(region):
+        return carried
+    raise ControlError(
+        f"This region is now paired with {region}, but the token carries no offer of a mirror. "
+        f"On a node of {region}, run: rs3gw mirror offer {settings.RS3GW_REGION}"
+    )
+
+
+def join(token: str, *, author: str) -> str:
+    """Pair with the region that made a token, and accept its offer; return that region's name."""
+    carried = pair_for_offer(token, author=author)
+    accept(carried.origin, offer_id=carried.offer_id, author=author)
+    return carried.origin
+
+
+def _apply_alone(region: str, former: State, state: State, author: str) -> str:
+    """Store a change that needs no consent; return a warning if the other region was not told."""
+    mirror_states.save(region, former, state, author=author)
+    warning = _announce(region, author)
+    mirror_rules.run_batch(mirror_rules.BATCH_SECONDS / 4)
+    return warning
+
+
+def _announce(region: str, author: str) -> str:
+    try:
+        _ask(region, lambda row: state_exchange.synchronize(row, author=author))
+    except ControlError:
+        return f"{region} does not answer. It follows as soon as it is reachable again."
+    return ""
+
+
+def _ask(region: str, request: Callable[[ReplicationRegion], T]) -> T:
+    """Make a request to a paired region; raises `ControlError` if that fails."""
+    row = preconditions.paired_regions().get(region)
+    if row is None:
+        raise ControlError(f"{region} is not paired with this region.")
+    deadline = clock.monotonic() + NEW_KEY_WAIT_SECONDS
+    while True:
+        try:
+            return request(row)
+        except state_exchange.OldRelease as error:
+            raise ControlError(error.message) from None
+        except PeerError as error:
+            is_key_unknown = isinstance(error, PeerRefused) and error.status in (401, 403)
+            if not is_key_unknown or clock.monotonic() > deadline:
+                raise ControlError(
+                    f"{region} does not answer: {error.message.rstrip('.')}. Test the connection "
+                    f"with `rs3gw region_test {region}`, and try again."
+                ) from None
+        clock.sleep(NEW_KEY_RETRY_SECONDS)
+
+
+def _refuse_if(reason: str) -> None:
+    if reason:
+        raise ControlError(reason)

@@ -1,0 +1,313 @@
+"""Reports the state of mirrors and of their buckets.
+
+Each region knows the progress of the buckets that it made, and asks the other one for the rest.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import StrEnum
+from typing import TypedDict
+
+from django.conf import settings
+
+from cluster.errors import PeerError
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call, json_of
+from replication.log.sending import event_transport
+from replication.models import Refusal, RefusalCause, RefusedBucket, ReplicationRegion
+from replication.regions import mirror_terms
+from replication.regions.copying import coverage
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.mirror_terms import Mirror
+from replication.regions.mirrors import core, mirror_rules, mirror_states, preconditions
+from replication.regions.mirrors.core import State
+from replication.regions.mirrors.mirror_rules import RulesTo
+from replication.regions.sending import region_routes
+from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.models import Bucket
+
+
+class NoSuchMirror(Rs3gwError):
+    code = "NoSuchMirror"
+
+    def __init__(self, region: str) -> None:
+        super().__init__(
+            f"{settings.RS3GW_REGION} has no mirror with {region}, and no offer of one. "
+            "Offer it in the region that has the data."
+        )
+
+
+class ReportQuery(TypedDict):
+    for_offer: bool
+
+
+class Report(TypedDict):
+    """The buckets that a region made. Names that are left out are not sent to the other one.
+
+    `fed` has the owners of the covered buckets that an ordinary rule already copies there.
+    """
+
+    copied: list[str]
+    waiting: list[str]
+    name_taken: dict[str, str]
+    blocked: dict[str, str]
+    fed: dict[str, str]
+    left_out_count: int
+
+
+MIRROR_REPORT = Endpoint(
+    "POST",
+    "/_cluster/mirror/report",
+    request=json_of(ReportQuery),
+    answer=json_of(Report),
+    timeout_seconds=5.0,
+    scopes=("pair",),
+)
+
+
+class MirrorState(StrEnum):
+    OFFERED = "offered"
+    ACTIVE = "active"
+    DECLINED = "declined"
+
+
+@dataclass(frozen=True, slots=True)
+class BucketGroup:
+    """Some buckets of a mirror."""
+
+    count: int
+    names: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorBuckets:
+    """The buckets of a mirror. Each covered one is copied, waiting, name_taken or blocked."""
+
+    covered: BucketGroup
+    copied: BucketGroup
+    waiting: BucketGroup
+    name_taken: BucketGroup
+    blocked: BucketGroup
+    left_out: BucketGroup
+    adopted: BucketGroup
+    reasons: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorOffer:
+    """Terms that are not accepted."""
+
+    offer_id: str
+    include: Sequence[str]
+    exclude: Sequence[str]
+    writes: str
+    offered_at: datetime
+    is_declined: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorStatus:
+    """A mirror with another region, or the offer of one."""
+
+    region: str
+    origin: str
+    state: MirrorState
+    main_region: str
+    include: Sequence[str]
+    exclude: Sequence[str]
+    writes: str
+    accepted_at: datetime | None
+    offer: MirrorOffer | None
+    buckets: MirrorBuckets
+    next_step: str
+    problem: str
+
+
+def statuses() -> list[MirrorStatus]:
+    return [_status(region, state) for region, state in mirror_states.read_all().items()]
+
+
+def status_of(region: str, *, for_offer: bool = False) -> MirrorStatus:
+    """Return a mirror's status; with `for_offer`, its buckets as under the offered terms."""
+    state = mirror_states.read(region)
+    if state.mirror is None and state.offer is None:
+        raise NoSuchMirror(region)
+    return _status(region, state, for_offer=for_offer)
+
+
+def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStatus:
+    for_offer = state.mirror is None or (for_offer and state.offer is not None)
+    mirror, offer = _mirror_of(region, state, for_offer=for_offer), state.offer
+    assert mirror is not None
+    buckets, problem = _buckets(mirror, for_offer=for_offer)
+    pending = MirrorState.OFFERED if state.open_offer else MirrorState.DECLINED
+    return MirrorStatus(
+        region=region,
+        origin=mirror.origin,
+        state=MirrorState.ACTIVE if state.mirror else pending,
+        main_region=mirror_terms.main_region(state.mirror) if state.mirror else mirror.origin,
+        include=mirror.include,
+        exclude=mirror.exclude,
+        writes=mirror.writes,
+        accepted_at=clock.from_ms(mirror.since_ms) if state.mirror else None,
+        offer=offer
+        and MirrorOffer(
+            offer_id=offer.offer_id,
+            include=offer.terms.include,
+            exclude=offer.terms.exclude,
+            writes=offer.terms.writes,
+            offered_at=clock.from_ms(offer.offered_ms),
+            is_declined=offer.is_declined,
+        ),
+        buckets=buckets,
+        next_step=_next_step(region, state),
+        problem=problem,
+    )
+
+
+def _next_step(region: str, state: State) -> str:
+    if state.open_offer is None:
+        return f"{region} has declined the offer." if state.offer else ""
+    origin = state.open_offer.origin
+    where = "Accept the offer here" if origin == region else f"On a node of {region}, run"
+    return f"{where}: rs3gw mirror accept {origin}"
+
+
+def _mirror_of(region: str, state: State, *, for_offer: bool) -> Mirror | None:
+    """Return the mirror as it is, or as it would be if the offer were accepted now."""
+    if for_offer and state.offer:
+        return core.accepted(state, region, clock.now_ms(), adopted=(), foreign=()).mirror
+    return state.mirror
+
+
+def _buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
+    local = mirror_rules.served_buckets()
+    (ours, left_out), problem = _own_report(mirror, local), ""
+    try:
+        theirs = fetch_report(mirror.region, for_offer=for_offer)
+    except PeerError:
+        theirs = _report_from_copies(mirror, local)
+        problem = f"{mirror.region} does not answer, so only the buckets known here are counted."
+    adopted = [one.name for one in local if str(one.incarnation) in mirror.adopted]
+    taken = {**theirs["name_taken"], **ours["name_taken"]}
+    if mirror.origin == mirror.region:
+        holders = name_holders(mirror, theirs, local)
+        adopted += [one.name for one in holders if for_offer and is_adoptable(one, theirs)]
+        taken |= {one.name: _taken_here(one.name) for one in holders if one.name not in adopted}
+    blocked = {**theirs["blocked"], **ours["blocked"]}
+    stuck = {*taken, *blocked}
+    waiting = {*ours["waiting"], *theirs["waiting"]} - stuck
+    copied = {*ours["copied"], *theirs["copied"]} - stuck - waiting
+    buckets = MirrorBuckets(
+        covered=_group(copied | waiting | stuck),
+        copied=_group(copied),
+        waiting=_group(waiting),
+        name_taken=_group(taken),
+        blocked=_group(blocked.keys() - taken.keys()),
+        left_out=replace(_group(left_out), count=len(left_out) + theirs["left_out_count"]),
+        adopted=_group(adopted),
+        reasons=dict(sorted({**blocked, **taken}.items())),
+    )
+    return buckets, problem
+
+
+def _group(names: Iterable[str]) -> BucketGroup:
+    ordered = sorted(set(names))
+    return BucketGroup(len(ordered), ordered)
+
+
+def _taken_here(name: str) -> str:
+    return (
+        f"{settings.RS3GW_REGION} has another bucket named {name}, which stays as it is. Delete "
+        "that bucket to receive the copy, or leave the name out of the mirror."
+    )
+
+
+def name_holders(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> list[Bucket]:
+    """Return the buckets here that have the name of one of the origin's, but are not its copy."""
+    names = {*origins["copied"], *origins["waiting"], *origins["name_taken"]}
+    return [one for one in local if one.name in names and not mirror_terms.has_bucket(mirror, one)]
+
+
+def is_adoptable(holder: Bucket, origins: Report) -> bool:
+    """Return whether a rule of the same account already copies into a bucket that was made here."""
+    is_own = holder.region == settings.RS3GW_REGION
+    return is_own and origins["fed"].get(holder.name) == holder.owner
+
+
+def fetch_report(region: str, *, for_offer: bool) -> Report:
+    """Return the other region's report; raises `PeerError`."""
+    row: ReplicationRegion | None = preconditions.paired_regions().get(region)
+    if row is None:
+        raise PeerError(f"{region} is not paired.")
+    destination = region_routes.destination_of(row)
+    peer = event_transport.peer_group(destination, node_timeout_seconds=3.0)
+    return call(peer, MIRROR_REPORT, ReportQuery(for_offer=for_offer))
+
+
+@serve(MIRROR_REPORT)
+def handle_report(caller: Caller, query: ReportQuery) -> Report:
+    """Report the buckets that a mirror with the caller covers, or that were offered to it."""
+    state = mirror_states.read(caller.region)
+    is_offered = state.offer is not None and state.offer.origin == settings.RS3GW_REGION
+    mirror = _mirror_of(caller.region, state, for_offer=query["for_offer"] and is_offered)
+    return _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
+
+
+def _empty_report() -> Report:
+    return Report(copied=[], waiting=[], name_taken={}, blocked={}, fed={}, left_out_count=0)
+
+
+def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[str]]:
+    """Return the report of the buckets that this region made, and those that it leaves out."""
+    report, left_out, rules = _empty_report(), [], RulesTo(mirror.region)
+    refusals = RefusedBucket.objects.filter(region=mirror.region)
+    refused = dict(refusals.values_list("bucket", "reason"))
+    covered = coverage.coverage_by_rule(rules.marked())
+    for bucket in local:
+        name = bucket.name
+        if not mirror_terms.has_bucket(mirror, bucket):
+            if mirror.origin != mirror.region and not name.startswith(DRILL_PREFIX):
+                left_out.append(name)
+            continue
+        if bucket.region == mirror.region or str(bucket.incarnation) in mirror.adopted:
+            continue
+        own_rules = rules.of(bucket)
+        if reason := rules.blocking_reason(bucket):
+            report["blocked"][name] = reason
+        elif rules.copies_to_other_account(mirror, bucket):
+            report["name_taken"][name] = _copies_to_other_account(own_rules[0].name, mirror)
+        elif name in refused:
+            report["name_taken"][name] = refused[name]
+        elif any(covered.get(rule.name) is coverage.Coverage.COMPLETE for rule in own_rules):
+            report["copied"].append(name)
+        else:
+            report["waiting"].append(name)
+            if any(rule.is_enabled and not rule.is_mirror for rule in own_rules):
+                report["fed"][name] = bucket.owner
+    report["left_out_count"] = len(left_out)
+    return report, left_out
+
+
+def _copies_to_other_account(rule: str, mirror: Mirror) -> str:
+    return (
+        f"In {mirror.region}, another account has a bucket with this name. The rule {rule} still "
+        "copies into it, outside the mirror. Leave the bucket out, or delete that rule and bucket."
+    )
+
+
+def _report_from_copies(mirror: Mirror, local: Sequence[Bucket]) -> Report:
+    """Return what this region knows of the buckets that the other one made."""
+    report = _empty_report()
+    report["copied"] = [
+        bucket.name
+        for bucket in local
+        if mirror_terms.has_bucket(mirror, bucket)
+        and (bucket.region == mirror.region or str(bucket.incarnation) in mirror.adopted)
+    ]
+    refusals = Refusal.objects.filter(region=mirror.region, cause=RefusalCause.NOT_ALLOWED)
+    for name in filter(mirror.covers, refusals.values_list("bucket", flat=True)):
+        report["name_taken"][name] = _taken_here(name)
+    return report

@@ -1,0 +1,116 @@
+"""Exchanges the state of a mirror with the other region, and completes its shares."""
+
+import logging
+from dataclasses import replace
+from typing import Any, TypedDict
+
+from django.conf import settings
+
+from cluster.errors import PeerError, PeerRefused
+from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
+from cluster.rpc.membership_endpoints import PING
+from replication.log.sending import event_transport
+from replication.models import ReplicationRegion
+from replication.regions import share_agreements
+from replication.regions.core.shares import MIRROR_SHARES
+from replication.regions.mirrors import core, mirror_states, preconditions
+from replication.regions.mirrors.core import State
+from replication.regions.sending import region_routes
+from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
+
+logger = logging.getLogger(__name__)
+REFUSAL_CHARS_MAX = 500
+
+
+class StateAnswer(TypedDict):
+    """`refusal` says why the offer in the request was not stored."""
+
+    state: dict[str, Any]
+    refusal: str
+
+
+class OldRelease(PeerError):
+    retryable = False
+
+
+def _parse_answer(answer: StateAnswer) -> tuple[State, str]:
+    return State.from_json("", answer["state"]), answer["refusal"][:REFUSAL_CHARS_MAX]
+
+
+MIRROR_STATE = Endpoint(
+    "POST",
+    "/_cluster/mirror",
+    request=JSON_OBJECT,
+    answer=json_of(StateAnswer),
+    timeout_seconds=10.0,
+    scopes=("pair",),
+)
+
+
+@serve(MIRROR_STATE)
+def handle_state(caller: Caller, message: dict[str, Any]) -> StateAnswer:
+    """Merge the other region's state, and answer this one's."""
+    with parsing_request():
+        theirs = State.from_json(caller.region, message)
+    refusal = merge_state(caller.region, theirs)
+    return {"state": mirror_states.read(caller.region).to_json(), "refusal": refusal}
+
+
+def merge_state(region: str, theirs: State) -> str:
+    """Store what follows from another region's state; return why its offer is refused, or ""."""
+    own, ours, refusal = settings.RS3GW_REGION, mirror_states.read(region), ""
+    if theirs.open_offer and theirs.open_offer.origin == region:
+        refusal = preconditions.pair_refusal(region, is_origin=False)
+    heard = replace(theirs, offer=None) if refusal else theirs
+    merged = core.merge(ours, heard, own=own, region=region, now_ms=clock.now_ms())
+    if merged != ours:
+        mirror_states.save(region, ours, merged, author=f"region {region}")
+    return refusal
+
+
+def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
+    """Return the other region's state, and why it refuses the offer; raises `PeerError`."""
+    client = event_transport.reachable_client(region_routes.destination_of(region))
+    try:
+        answer = call(client, MIRROR_STATE, ours.to_json())
+    except PeerRefused as error:
+        if error.status != 404:
+            raise
+        node = call(client, PING, None).get("node_id", client.address)
+        message = f"Upgrade {node} in {region.name} first: its release has no mirrors."
+        raise OldRelease(message) from None
+    try:
+        return _parse_answer(answer)
+    except (KeyError, TypeError, ValueError, AttributeError):
+        raise PeerError from None
+
+
+def synchronize(region: ReplicationRegion, *, author: str) -> None:
+    """Bring both regions to the same state and shares; raises `PeerError`."""
+    before = mirror_states.read(region.name)
+    theirs, _ = send_state(region, before)
+    merge_state(region.name, theirs)
+    mirror = mirror_states.read(region.name).mirror
+    ours, their_shares = share_agreements.offered_shares(region.name)
+    if mirror is None:
+        if before.mirror or not before.open_offer:
+            share_agreements.exchange_offers(region, author=author)
+    elif theirs.mirror and not all(one in ours and one in their_shares for one in MIRROR_SHARES):
+        # The region that hears last of the agreement sends its accounts last, so they win where
+        # both have one with the same name. That must be the origin.
+        share_agreements.exchange_offers(region, author=author)
+        mirror_states.offer_shares(region.name, author=author)
+        share_agreements.exchange_offers(region, author=author)
+
+
+def synchronize_all() -> None:
+    """Catch up with regions that changed a mirror or offer while they were cut off."""
+    states = mirror_states.read_all()
+    for name, region in preconditions.paired_regions().items() if states else ():
+        if name in states and (states[name].mirror or states[name].open_offer):
+            try:
+                synchronize(region, author="mirror")
+            except Rs3gwError as error:
+                logger.debug("the mirror with %s was not synchronized: %s", name, error.message)
