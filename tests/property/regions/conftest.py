@@ -3,49 +3,16 @@
 import contextlib
 import shutil
 import socket
-from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 import pytest
-from django.db import connection, transaction
+from django.db import connection
 
 from cluster import connections
-from replication.log.sending import drain
-from replication.log.sending.worker_wakeup import WorkerNotifier
-from replication.regions.copying import compare_and_copy
 from replication.regions.importing import source_bucket
-from rs3gw.celery import app
-from rs3gw.common import database
-from rs3gw.common.cache import Expiring
-from rs3gw.storage import commit
-from tests.property.regions.sites import OTHER, Network, Site, run_at_once
+from tests.fixtures.one_thread import _one_thread  # noqa: F401
+from tests.property.regions.sites import OTHER, Network, Site
 from tests.property.regions.world import World
-
-
-def _commit_at_once(change, *, then=None):
-    with transaction.atomic():
-        result = change()
-    if then is not None:
-        then()
-    return result
-
-
-@pytest.fixture
-def _one_thread(monkeypatch):
-    """Let everything happen in the thread of the test, without waiting."""
-    monkeypatch.setattr(ThreadPoolExecutor, "submit", run_at_once)
-    monkeypatch.setattr(commit, "run", _commit_at_once)
-    monkeypatch.setattr(commit, "run_in_background", _commit_at_once)
-    monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
-    monkeypatch.setattr(drain, "WATCH_SECONDS", 0)
-    monkeypatch.setattr(compare_and_copy, "RECHECK_DELAY_SECONDS", 0)
-    # It watches the file of the test database, which no site uses.
-    monkeypatch.setattr(database, "commit_marker", lambda: None)
-    get = Expiring.get
-    monkeypatch.setattr(Expiring, "get", lambda value: value.forget() or get(value))
-    app.conf.task_always_eager = app.conf.task_eager_propagates = True
-    yield
-    app.conf.task_always_eager = app.conf.task_eager_propagates = False
 
 
 @pytest.fixture(scope="module")

@@ -112,7 +112,7 @@ class Site:
     def cloned(self, directory):
         """Return a node that begins as this one is now."""
         shutil.copytree(self.directory, directory)
-        site = Site(self.region, directory, self.database)
+        site = type(self)(self.region, directory, self.database)
         site.token = self.token
         # A process keeps the settings of buckets by their ids.
         site.database.execute("DELETE FROM sqlite_sequence WHERE name = 'storage_bucket'")

@@ -1,0 +1,93 @@
+"""Regions of one node each for tests of mirrors, with the accounts alice and bob."""
+
+import json
+
+from django.contrib.auth import get_user_model
+from django.test import Client
+
+from replication.regions.connections import region_writes
+from replication.regions.mirrors import tasks
+from rs3gw.common import identity
+from rs3gw.people import services as people
+from rs3gw.s3.accounts import access_keys, users
+from rs3gw.storage import clock_shards
+from tests.property.regions.sites import SECRET, Site, key_of
+
+US, EU, AP = "us-east-1", "eu-west-1", "ap-south-1"
+ROUNDS_MAX = 6
+VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+
+
+class Region(Site):
+    def set_up(self):
+        with self.entered():
+            identity.ensure()
+            clock_shards.init_clock()
+            admin = get_user_model().objects.create_superuser(f"admin-{self.region}")
+            _, self.token = people.make_token(admin)
+            for account in ("alice", "bob"):
+                users.create_user(user_id=account)
+                access_keys.create_access_key(
+                    owner=account, access_key_id=key_of(account), secret_key=SECRET
+                )
+        return self
+
+    def rest(self, method, path, value=None, token=""):
+        """Call the REST API as the admin; without `value` the request has no body."""
+        body = "" if value is None else json.dumps(value)
+        headers = {"Authorization": f"Token {token or self.token}"}
+        with self.entered():
+            return Client().generic(
+                method, f"/api/{path}", body, "application/json", headers=headers
+            )
+
+    def put(self, path, body="", query=None, account="alice"):
+        return self.s3(key_of(account), "PUT", f"/{path}", query, body=body).status
+
+    def delete(self, path, query=None, account="alice"):
+        return self.s3(key_of(account), "DELETE", f"/{path}", query).status
+
+    def get(self, path, account="alice"):
+        """Return an object's text, or the status of the failure."""
+        response = self.s3(key_of(account), "GET", f"/{path}")
+        return response.body.decode() if response.status == 200 else response.status
+
+    def rules(self):
+        return {rule["name"]: rule for rule in self.api("GET", "rules/")["results"]}
+
+    def buckets_of(self, region):
+        """Return the names in each group of a mirror's buckets that has any."""
+        groups = self.api("GET", f"mirrors/{region}")["buckets"]
+        return {name: group["names"] for name, group in groups.items() if group.get("names")}
+
+
+def pair(first, second):
+    for here, there in ((first, second), (second, first)):
+        with here.entered():
+            region_writes.save_region(
+                name=there.region, endpoints=[f"{there.region}:9"], pairing_key="k" * 32
+            )
+
+
+def mirror(origin, standby, **terms):
+    """Offer and accept a mirror, and let the workers finish."""
+    origin.api("POST", "mirrors/", {"region": standby.region, **terms})
+    standby.api("POST", f"mirrors/{origin.region}/accept")
+    work(origin, standby)
+
+
+def work(*regions):
+    """Run the workers of some regions until they have nothing left to do."""
+    for _ in range(ROUNDS_MAX):
+        for region in regions:
+            with region.entered():
+                tasks.keep_mirror_rules()
+            region.skip_waits()
+            region.work()
+        if not any(region.has_work() for region in regions):
+            return
+
+
+def synchronize(region):
+    with region.entered():
+        tasks.synchronize_mirrors()

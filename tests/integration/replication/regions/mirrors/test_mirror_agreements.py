@@ -1,0 +1,151 @@
+"""Offering, accepting, changing and ending a mirror."""
+
+from django.contrib.auth import get_user_model
+
+from cluster import selectors as cluster
+from replication.regions.core.shares import MIRROR_SHARES
+from rs3gw.people import services as people
+from rs3gw.s3.accounts import access_keys, users
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    AP,
+    EU,
+    US,
+    mirror,
+    pair,
+    synchronize,
+    work,
+)
+from tests.property.regions.sites import SECRET, key_of
+
+
+def test_accepted_offer_copies_buckets_and_accounts(regions):
+    us, eu = regions
+    with us.entered():
+        users.create_user(user_id="carol")
+        access_keys.create_access_key(
+            owner="carol", access_key_id=key_of("carol"), secret_key=SECRET
+        )
+    for path in ("photos", "photos/a", "empty", "tmp-1"):
+        us.put(path, "old" if "/" in path else "", account="carol")
+
+    offered = us.rest("POST", "mirrors", {"region": EU, "exclude": ["tmp-*"]})
+    assert (offered.status_code, offered.json()["state"]) == (201, "offered")
+    assert us.rules() == {}
+    assert us.rest("POST", f"mirrors/{EU}/accept").status_code == 400
+    assert eu.rest("POST", f"mirrors/{US}/accept/").json()["state"] == "active"
+    assert eu.rest("POST", f"mirrors/{US}/accept").status_code == 200
+    work(us, eu)
+
+    assert eu.get("photos/a", "carol") == "old"
+    both = {"covered": ["empty", "photos"], "copied": ["empty", "photos"]}
+    assert us.buckets_of(EU) == {**both, "left_out": ["tmp-1"]}
+    assert eu.buckets_of(US) == both
+    sharing = us.api("GET", f"regions/{EU}/shares")
+    assert set(sharing["shares"]) == set(sharing["their_shares"]) == MIRROR_SHARES
+    assert us.rest("PUT", f"regions/{EU}/shares", {"shares": []}).status_code == 400
+    assert us.rest("PATCH", f"regions/{EU}", {"has_same_accounts": False}).status_code == 400
+
+
+def test_token_pairs_and_mirrors_with_one_request_on_each_side(new_region):
+    us, eu = new_region(US), new_region(EU)
+    us.put("photos")
+    invitation = us.api("POST", "mirrors/invite", {"writes": "both"})
+    assert invitation["command"] == f"rs3gw mirror join {invitation['token']}"
+
+    joined = eu.api("POST", "mirrors/join", {"token": invitation["token"]})
+    work(us, eu)
+
+    assert (joined["state"], joined["main_region"], joined["writes"]) == ("active", US, "both")
+    assert us.buckets_of(EU)["copied"] == ["photos"]
+    assert eu.rest("POST", "mirrors/join", {"token": invitation["token"]}).status_code == 400
+
+
+def test_wider_terms_need_a_new_accept_and_narrower_ones_do_not(regions):
+    us, eu = regions
+    for name in ("app", "logs"):
+        us.put(name)
+    mirror(us, eu, include=["app"])
+
+    wider = us.api("PATCH", f"mirrors/{EU}", {"include": []})
+    work(us, eu)
+    assert (wider["include"], wider["offer"]["include"]) == (["app"], [])
+    assert list(us.rules()) == [f"app@{EU}"]
+    assert eu.rest("PATCH", f"mirrors/{US}", {"writes": "both"}).status_code == 400
+    assert eu.rest("POST", f"mirrors/{US}/accept", {"offer_id": "0"}).status_code == 409
+
+    eu.api("POST", f"mirrors/{US}/accept", {"offer_id": wider["offer"]["offer_id"]})
+    eu.api("POST", f"mirrors/{US}/leave-out", {"bucket": "app"})
+    work(us, eu)
+    assert list(us.rules()) == [f"logs@{EU}"]
+    assert (eu.put("app/new"), eu.put("logs/new")) == (200, 503)
+
+
+def test_declined_offer_cannot_be_accepted(regions):
+    us, eu = regions
+    us.api("POST", "mirrors/", {"region": EU})
+    eu.api("POST", f"mirrors/{US}/decline")
+
+    assert us.api("GET", f"mirrors/{EU}")["state"] == "declined"
+    assert eu.rest("POST", f"mirrors/{US}/accept").status_code == 404
+    assert eu.api("GET", "mirrors/")["results"] == []
+
+
+def test_mirror_that_ends_while_cut_off_ends_in_both_regions(regions, network):
+    us, eu = regions
+    for path in ("photos", "photos/a", "logs"):
+        us.put(path)
+    us.api("POST", "rules/", {"name": "earlier", "bucket": "logs", "region": EU})
+    for region in regions:
+        other = EU if region is us else US
+        region.api("PUT", f"regions/{other}/shares", {"shares": ["users"]})
+    mirror(us, eu)
+
+    network.is_cut = True
+    eu.api("DELETE", f"mirrors/{US}")
+    assert (eu.get("photos/a"), eu.put("photos/b")) == ("", 200)
+    network.is_cut = False
+    synchronize(us)
+    work(us, eu)
+
+    assert us.api("GET", "mirrors/")["results"] == []
+    assert {name: rule["is_mirror"] for name, rule in us.rules().items()} == {"earlier": False}
+    sharing = eu.api("GET", f"regions/{US}/shares")
+    assert sharing["shares"] == sharing["their_shares"] == ["users"]
+
+
+def test_offer_is_refused_with_the_reason(regions, monkeypatch, settings):
+    us, eu = regions
+
+    def refusal(**fields):
+        response = us.rest("POST", "mirrors/", {"region": EU, **fields})
+        assert response.status_code == 400
+        return response.json()["message"]
+
+    assert "not an rs3gw region that is paired" in refusal(region=AP)
+    assert "not a pattern" in refusal(include=["A/b"])
+    with monkeypatch.context() as patch:
+        older = {EU: ["eu-2"], US: []}
+        patch.setattr(cluster, "nodes_without", lambda _: older[settings.RS3GW_REGION])
+        assert "Upgrade eu-2" in refusal()
+    eu.api("PATCH", f"regions/{US}", {"has_same_accounts": False})
+    assert "has_same_accounts" in refusal()
+    assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0
+    with us.entered():
+        _, token = people.make_token(get_user_model().objects.create_user("staff", is_staff=True))
+    assert us.rest("POST", "mirrors/", {"region": EU}, token).status_code == 403
+
+
+def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
+    (us, eu), ap = regions, new_region(AP)
+    pair(us, ap)
+    pair(eu, ap)
+    us.put("photos")
+    mirror(us, eu, writes="both")
+    assert "chain" in eu.rest("POST", "mirrors/", {"region": AP}).json()["message"]
+    assert "chain" in ap.rest("POST", "mirrors/", {"region": US}).json()["message"]
+    mirror(us, ap)
+
+    eu.put("photos/a", "from eu")
+    work(eu, us, ap)
+
+    assert ap.get("photos/a") == "from eu"

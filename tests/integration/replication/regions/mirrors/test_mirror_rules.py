@@ -1,0 +1,155 @@
+"""The rules of a mirror, and the buckets that they cannot copy."""
+
+from replication.regions.mirrors import mirror_rules
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    VERSIONING,
+    mirror,
+    work,
+)
+from tests.mirrors import fail_over
+from tests.property.regions.sites import key_of
+
+REPLICATION = (
+    "<ReplicationConfiguration><Role>arn:aws:iam::1:role/copy</Role><Rule><ID>copy</ID>"
+    "<Priority>99</Priority><Status>Enabled</Status><Filter><Prefix>a</Prefix></Filter>"
+    "<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication><Destination>"
+    f"<Bucket>arn:aws:s3:{EU}::{{}}</Bucket></Destination></Rule></ReplicationConfiguration>"
+)
+
+
+def test_future_bucket_keeps_its_first_write_also_when_made_again(regions):
+    us, eu = regions
+    mirror(us, eu)
+    name = "n" * 63
+    for path in (name, f"{name}/first"):
+        us.put(path)
+    us.work()
+    work(us, eu)
+    assert eu.get(f"{name}/first") == ""
+
+    for account, group in (("alice", "copied"), ("bob", "name_taken")):
+        us.delete(f"{name}/first")
+        us.delete(name)
+        assert us.put(name, account=account) == us.put(f"{name}/first", "2", account=account) == 200
+        work(us, eu)
+        assert us.buckets_of(EU)[group] == [name]
+    assert sorted(rule["owner"] for rule in us.rules().values()) == ["alice", "bob"]
+
+
+def test_rule_cannot_be_deleted_narrowed_or_outranked(regions):
+    us, eu = regions
+    us.put("photos")
+    us.put("photos", VERSIONING, {"versioning": ""})
+    mirror(us, eu)
+    path = f"rules/photos@{EU}"
+
+    assert f"mirror leave-out {EU} photos" in us.rest("DELETE", path).json()["message"]
+    edits = ({"is_enabled": False}, {"filter": {"prefix": "a"}}, {"copies_existing": False})
+    assert [us.rest("PATCH", path, edit).status_code for edit in edits] == [400] * 3
+    assert us.api("PATCH", path, {"rpo_seconds": 60})["is_mirror"]
+    us.api("PUT", f"grants/{EU}/alice/")
+    assert us.put("photos", REPLICATION.format("other"), {"replication": ""}) == 400
+    assert us.put("photos", REPLICATION.format("photos"), {"replication": ""}) == 200
+    us.put("photos/a")
+    us.delete("photos/a")
+    assert us.delete("photos", {"replication": ""}) == 204
+    us.put("photos/b")
+    work(us, eu)
+
+    assert (eu.get("photos/a"), eu.get("photos/b")) == (404, "")
+    assert list(us.rules()) == [f"photos@{EU}"]
+
+
+def test_existing_rules_are_taken_in_or_shown(regions):
+    us, eu = regions
+    rules = {
+        "plain": {"delete_markers": False},
+        "filtered": {"filter": {"prefix": "a"}},
+        "moved": {"destination_bucket": "archive"},
+    }
+    for name, options in rules.items():
+        us.put(name)
+        us.put(f"{name}/b")
+        us.api("POST", "rules/", {"name": name, "bucket": name, "region": EU, **options})
+    mirror(us, eu)
+
+    marked = [name for name, rule in us.rules().items() if rule["is_mirror"] and rule["encryption"]]
+    assert sorted(marked) == [f"filtered@{EU}", "plain"]
+    assert eu.get("filtered/b") == ""
+    assert us.buckets_of(EU)["blocked"] == eu.buckets_of(US)["blocked"] == ["moved"]
+
+    us.api("DELETE", "rules/moved")
+    work(us, eu)
+    assert eu.get("moved/b") == ""
+
+
+def test_taken_name_is_shown_and_not_displaced(regions):
+    us, eu = regions
+    for name, account in (("theirs", "bob"), ("unrelated", "alice"), ("fed", "alice")):
+        eu.put(name, account=account)
+        us.put(name)
+        us.put(f"{name}/a", "from us")
+    us.api("POST", "rules/", {"name": "feeding", "bucket": "fed", "region": EU})
+    mirror(us, eu)
+
+    for region, other in ((us, EU), (eu, US)):
+        groups = region.buckets_of(other)
+        assert (groups["name_taken"], groups["copied"]) == (["theirs", "unrelated"], ["fed"])
+    assert (eu.get("unrelated/a"), eu.get("theirs/a", "bob")) == (404, 404)
+    assert eu.put("unrelated/b") == eu.put("theirs/b", account="bob") == 200
+    assert (eu.get("fed/a"), eu.put("fed/b")) == ("from us", 503)
+
+    eu.delete("unrelated/b")
+    eu.delete("unrelated")
+    work(us, eu)
+    assert eu.get("unrelated/a") == "from us"
+
+
+def test_both_regions_send_new_buckets_but_not_the_standbys_earlier_ones(regions):
+    us, eu = regions
+    us.put("photos")
+    eu.put("private")
+    mirror(us, eu, writes="both")
+
+    for path in ("photos/a", "private/a", "later", "later/a"):
+        eu.put(path)
+    work(eu, us)
+    us.put("later/b")
+    work(us, eu)
+
+    assert [us.get(f"{name}/a") for name in ("photos", "private", "later")] == ["", 404, ""]
+    assert eu.get("later/b") == ""
+
+
+def test_new_main_region_mirrors_its_buckets_back(regions):
+    us, eu = regions
+    us.put("photos")
+    mirror(us, eu)
+    assert eu.rules() == {}
+    for region, other in ((us, EU), (eu, US)):
+        with region.entered():
+            fail_over(other, main=EU)
+
+    for path in ("photos/a", "later", "later/a"):
+        assert eu.put(path) == 200
+    work(eu, us)
+
+    assert (us.get("photos/a"), us.get("later/a")) == ("", "")
+
+
+def test_rules_are_made_in_batches_and_idle_node_reads_no_buckets(
+    regions, django_assert_max_num_queries
+):
+    us, eu = regions
+    mirror(us, eu)
+    us.s3(key_of("alice"), "PUT", "/photos")
+    with us.entered():
+        assert mirror_rules.run_batch(seconds=-1)
+        assert mirror_rules.is_pass_due()
+        assert not mirror_rules.run_batch()
+        mirror_rules.run_batch()
+        with django_assert_max_num_queries(3):
+            assert not mirror_rules.is_pass_due()
+    assert list(us.rules()) == [f"photos@{EU}"]
