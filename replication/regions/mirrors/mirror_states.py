@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from replication import engine
 from replication.log import registers
 from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.write_modes import wait_for_members
 from replication.regions import mirror_terms, share_agreements
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.mirrors.core import Offer, State
@@ -50,7 +50,7 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
     if state.mirror and state.mirror.origin == settings.RS3GW_REGION:
         offer_shares(region, author=author)
     for event in events:
-        engine.wait_for_members(event)
+        wait_for_members(event)
 
 
 def offer_shares(region: str, *, author: str) -> None:

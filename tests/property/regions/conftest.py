@@ -10,7 +10,7 @@ from django.db import connection
 
 from cluster import connections
 from replication.regions.importing import source_bucket
-from tests.fixtures.one_thread import _one_thread  # noqa: F401
+from tests.fixtures.one_thread import *  # noqa: F403
 from tests.property.regions.sites import OTHER, Network, Site
 from tests.property.regions.world import World
 
@@ -25,7 +25,7 @@ def first_sites(tmp_path_factory):
 
 
 @pytest.fixture
-def new_world(transactional_db, _one_thread, first_sites, settings, monkeypatch, tmp_path):
+def new_world(transactional_db, one_thread, first_sites, settings, monkeypatch, tmp_path):
     """A context manager that yields a `World` without buckets."""
     network = Network()
     monkeypatch.setattr(connections, "connect", network.connect)

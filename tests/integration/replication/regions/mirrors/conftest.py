@@ -7,7 +7,7 @@ from django.conf import settings as current
 from django.db import connection
 
 from cluster import certificates, connections
-from tests.fixtures.one_thread import _one_thread  # noqa: F401
+from tests.fixtures.one_thread import *  # noqa: F403
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, pair
 from tests.property.regions.sites import Network
 
@@ -19,7 +19,7 @@ def first_region(tmp_path_factory):
 
 
 @pytest.fixture
-def network(transactional_db, _one_thread, settings, monkeypatch, tmp_path):  # noqa: F811
+def network(transactional_db, one_thread, settings, monkeypatch, tmp_path):
     links = Network()
     monkeypatch.setattr(connections, "connect", links.connect)
     monkeypatch.setattr(certificates, "address_for_regions", lambda _: f"{current.RS3GW_REGION}:9")
