@@ -4,7 +4,7 @@ from django.db import migrations, models
 class Migration(migrations.Migration):
 
     dependencies = [
-        ('replication', '0025_endpoint_class'),
+        ('replication', '0026_many_rules'),
     ]
 
     operations = [
