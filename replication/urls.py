@@ -14,6 +14,7 @@ from replication.regions.mirrors import api as mirrors
 from replication.regions.openings import api as openings
 from replication.regions.outages import api as outages
 from replication.regions.rules.api import preview_view, rule_views
+from replication.regions.standby import api as held_changes
 from replication.regions.sync_status import api as sync_status
 from replication.regions.tracing import api as trace
 from replication.repair.api import comparisons, evictions, healing
@@ -80,5 +81,6 @@ urlpatterns = [
     *failover.urlpatterns,
     *grants.urlpatterns,
     *mirrors.urlpatterns,
+    *held_changes.urlpatterns,
     *router.urls,
 ]

@@ -51,6 +51,7 @@ from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
 from replication.regions.rules import rule_draft
 from replication.regions.sending import region_routes
+from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, gaps
@@ -133,9 +134,10 @@ def _connect_log() -> None:
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
-    region_hooks.mirror_holds.connect(mirror_terms.mirror_holds)
+    region_hooks.mirror_holds.connect(held_changes.mirror_holds)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     region_hooks.gate.connect(Gate)
+    region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
@@ -167,6 +169,7 @@ def _define_registers() -> None:
     main_sites.define_registers()
     mirror_terms.define_registers()
     mirror_states.define_registers()
+    held_changes.define_registers()
     drills.define_registers()
     grant_rows.define_registers()
     openings.define_registers()

@@ -12,5 +12,6 @@ from replication.regions.openings import admin as openings
 from replication.regions.outages import admin as outage
 from replication.regions.pauses import admin as pauses
 from replication.regions.rules.admin import rule_pages
+from replication.regions.standby import admin as held_changes
 from replication.regions.tracing import admin as trace
 from replication.repair.admin import comparisons, evictions, healing

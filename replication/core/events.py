@@ -64,6 +64,10 @@ COPIED = "copied"
 PLACED = "placed"
 # Key of a payload: a copy job sends the version although the copy's bucket was deleted with it.
 REFILLS = "refills"
+# Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
+MIRRORED = "mirrored"
+# Key of a payload: the mirror's other region has sent the notifications of this change.
+NOTIFIED = "notified"
 # Keys of payloads that stay inside a region: the change that a stand-in's event repeats, and the
 # dot of the version that a stand-in with a changed attribute stands for.
 ORIGINAL = "original"

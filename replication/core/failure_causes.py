@@ -28,6 +28,7 @@ class Cause(StrEnum):
     NOT_ALLOWED = "not_allowed"
     LOCKED = "locked"
     WRONG_ORIGIN = "wrong_origin"
+    NOT_MAIN = "not_main"
     DATABASE_BUSY = "database_busy"
     CANNOT_APPLY = "cannot_apply"
     CANNOT_SEND = "cannot_send"
@@ -142,6 +143,11 @@ CATALOGUE: dict[Cause, Advice] = {
         "{it} does not share accounts and settings with this region",
         "Let both regions share them, or skip these changes.",
         shows_message=True,
+    ),
+    Cause.NOT_MAIN: Advice(
+        "{it} does not know this region as the main region of a mirror",
+        "This ends by itself shortly after a mirror was accepted or failed over. Otherwise compare "
+        "the mirror in both regions.",
     ),
     Cause.NOT_ALLOWED: Advice(
         "{it} does not allow writes to the destination bucket",

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, TypedDict
 
-from replication.core.events import ATTRIBUTE_KINDS, EventKind, ReplicationEvent
+from replication.core.events import ATTRIBUTE_KINDS, MIRRORED, EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties, ReplicationFilter
 from replication.core.own_region import local_only_reason
 from rs3gw.common import hlc
@@ -216,7 +216,7 @@ def mismatch_reason(rule: Rule, event: ReplicationEvent, *, own_region: str) -> 
             f"it was written in {written_in}, and the rule does not forward other regions' writes"
         )
     if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
-        return local_only_reason(event.kind, event.payload)
+        return "" if MIRRORED in event.payload else local_only_reason(event.kind, event.payload)
     if event.hlc < rule.since_hlc:
         return "it is older than the rule, which skips existing objects"
     return _kind_mismatch_reason(rule, event) or rule.filter.mismatch(object_properties(event))

@@ -28,6 +28,9 @@ class Gate(Protocol):
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         """Check the change of a key against locks and history, in the transaction."""
 
+    def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
+        """Hold a change that would weaken the protection of a bucket, in the transaction."""
+
     def record_refusals(self) -> None:
         """Record the refusals for this region's operators, after the transaction."""
 
@@ -45,3 +48,5 @@ mirror_holds: Slot[[], Callable[[Bucket, str], str]] = Slot()
 # Raises an error if a bucket of this name must be created in another region.
 check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()
+# Called after this node has created a bucket.
+bucket_created: Slot[[Bucket], None] = Slot()

@@ -10,7 +10,7 @@ from django.conf import settings
 
 from replication.log import registers, write_holds
 from replication.log.errors import CreationRefused
-from replication.models import Register
+from replication.models import Register, RegisterRevision
 from replication.regions.core.mirror_agreement import (
     MIRROR_DECISION_PREFIX,
     WRITES_BOTH,
@@ -34,11 +34,13 @@ class _Roles:
     Attributes:
         next_main: The region to which a planned fail-over is handing the writes over, or "".
         is_moving: Whether a fail-over has begun, and the old main region may have more to send.
+        since_ms: When the fail-over that made `main` the main region began; 0 if none is known.
     """
 
     main: str
     next_main: str = ""
     is_moving: bool = False
+    since_ms: int = 0
 
 
 def define_registers() -> None:
@@ -79,6 +81,18 @@ def main_region(mirror: Mirror) -> str:
     return _cached_roles(mirror).main
 
 
+def main_since_ms(mirror: Mirror) -> int:
+    """Return since when the mirror has had its present main region."""
+    return max(mirror.since_ms, _cached_roles(mirror).since_ms)
+
+
+def ever_with(region: str) -> Sequence[Mirror]:
+    """Return all terms that mirrors with a region have had, also those of ended mirrors."""
+    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
+    values = revisions.order_by("hlc").values_list("value", flat=True)
+    return [parse_mirror(region, value) for value in values if value]
+
+
 def sends_all_buckets(mirror: Mirror) -> bool:
     """Return whether this region needs a rule for each bucket of a mirror, also for its copies."""
     roles = _cached_roles(mirror)
@@ -109,7 +123,8 @@ def _roles(mirror: Mirror, decision: registers.Value) -> _Roles:
     if decision is None:
         return _Roles(mirror.origin)
     main = str(decision["current_main"]) or mirror.origin
-    return _Roles(main, str(decision["next_main"]), bool(decision["is_moving"]))
+    since_ms = int(str(decision["at_ms"])) if decision["main"] == main else 0
+    return _Roles(main, str(decision["next_main"]), bool(decision["is_moving"]), since_ms)
 
 
 def _refusing() -> list[tuple[Mirror, bool]]:

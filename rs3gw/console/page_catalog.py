@@ -204,6 +204,12 @@ CHAPTERS = {
             keywords="approve guard",
         ),
         Page(
+            "Held changes",
+            "admin:held-changes",
+            "Weaker settings and deleted buckets from a mirror's other region.",
+            keywords="approve reject pending standby history retention",
+        ),
+        Page(
             "Quarantine",
             "admin:replication_quarantinedversion_changelist",
             "Objects found only on a node that returned after a long downtime.",

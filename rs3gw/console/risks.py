@@ -12,6 +12,7 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, main_sites, takeover_plan
 from replication.regions.failover.core import Phase
 from replication.regions.pauses import region_pauses
+from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.common import clock, confirmation
@@ -33,6 +34,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
     return [
         *_pause_findings(links),
         *_failover_findings(),
+        *_held_change_findings(),
         *_redundancy_findings(),
         *_disk_and_quota_findings(),
         *_certificate_findings(),
@@ -96,6 +98,18 @@ def _failover_findings() -> Iterator[Finding]:
             yield Finding(
                 "info", f"Writes are held for {_abbreviated_list(held)}", detail, [button]
             )
+
+
+def _held_change_findings() -> Iterator[Finding]:
+    button, waiting = Button("Decide", "admin:held-changes"), held_changes.waiting()
+    if names := [one.bucket for one in waiting if one.kind == held_changes.DELETION]:
+        headline = f"Deleted in the mirror's other region: {_abbreviated_list(names)}"
+        detail = "The copies stay here until an admin approves their removal."
+        yield Finding("warn", headline, detail, [button])
+    if names := sorted({one.bucket for one in waiting if one.kind != held_changes.DELETION}):
+        headline = f"Changes that weaken protection wait for approval: {_abbreviated_list(names)}"
+        detail = "They come from the mirror's other region, and have no effect here until then."
+        yield Finding("warn", headline, detail, [button])
 
 
 def _redundancy_findings() -> Iterator[Finding]:

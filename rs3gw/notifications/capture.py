@@ -20,6 +20,8 @@ from django.db import DatabaseError
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entries
 from replication.log.notification_hooks import NOTIFY
+from replication.regions import mirror_terms
+from replication.regions.standby.notifying_region import is_notified_here
 from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
@@ -85,6 +87,8 @@ def caused_by(cause: Callable[[], Cause]) -> Iterator[None]:
 
 def attach_notifications(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Queue the notifications of an event, and return the event with them."""
+    if not is_notified_here(event, bucket):
+        return event
     cause = cause_of(event, _cause.get()())
     name = event_name(event, cause)
     matches = matching_rules(parse_rules(bucket.notification), name, event.key, bucket.owner)
@@ -184,6 +188,8 @@ def queue_read_event(
     bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id: str
 ) -> None:
     """Queue the notifications of a read on this node. Their failure does not fail the read."""
+    if not mirror_terms.is_main_for(bucket):
+        return
     own, now = identity.load(), hlc.pack(clock.now_ms())
     facts = EventFacts(
         *(name, bucket.owner, cause.principal, cause.address, bucket.name),

@@ -15,6 +15,8 @@ from replication.log import bucket_state, entries, event_log
 from replication.log.status import member_progress
 from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
+from replication.regions import mirror_terms
+from replication.regions.standby.notifying_region import is_notified_here
 from rs3gw.common import clock, hlc, identity, stopping
 from rs3gw.notifications import capture, queue
 from rs3gw.notifications.core.event_filters import Rule, parse_rules
@@ -52,7 +54,9 @@ class _RuleHistory:
 
 
 def on_rules_saved(incarnation: str, stamp: Stamp) -> None:
-    schedule_scan(stamp, bucket=incarnation)
+    bucket = selectors.find_incarnation(incarnation)
+    if bucket is None or mirror_terms.is_main_for(bucket):
+        schedule_scan(stamp, bucket=incarnation)
 
 
 def schedule_scan(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
@@ -104,6 +108,8 @@ def _count_trimmed(scan: LogScan) -> Counter[str]:
     lost: Counter[str] = Counter()
     buckets = [selectors.find_incarnation(scan.bucket)] if scan.bucket else selectors.list_buckets()
     for bucket in (one for one in buckets if one and one.notification):
+        if not mirror_terms.is_main_for(bucket):
+            continue
         history = _RuleHistory(bucket)
         # The rules that this node had already have queued their events.
         known = history.at(scan.since_hlc) if scan.bucket else ()
@@ -160,6 +166,8 @@ def _causes_notifications(event: ReplicationEvent) -> bool:
 def _queue_missing(
     event: ReplicationEvent, bucket: Bucket, rules: Sequence[Rule]
 ) -> ReplicationEvent:
+    if not is_notified_here(event, bucket, is_late=True):
+        return event
     for name, cause in _possible_event_names(event):
         missing = [
             rule for rule in rules if rule.target not in capture.attached_notifications(event)

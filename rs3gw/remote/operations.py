@@ -131,6 +131,14 @@ OPERATIONS: Sequence[Operation] = (
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_actions("rules", "/api/rules/{name}/", _PAUSE),
     Operation(
+        "held-changes", "GET", "/api/held-changes/", "List a mirror's changes that need approval.",
+        columns="id region description state",
+    ),
+    *_actions("held-changes", "/api/held-changes/{change_id}/", {
+        "approve": "Let a weaker setting or a bucket's deletion take effect here.",
+        "reject": "Keep the bucket as it is here.",
+    }),
+    Operation(
         "grants", "GET", "/api/grants/", "List the regions that accounts may replicate to.",
         takes="region account",
         columns="region account buckets claimed_buckets granted_by",

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from replication.regions.gate.core.weakening import DefaultLock
 from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
@@ -46,6 +47,12 @@ class BucketRules:
 
     def has_object_lock(self, bucket: Bucket) -> bool:
         return bucket_settings.for_bucket(bucket).lock is not None
+
+    def parse_lock(self, text: str) -> DefaultLock:
+        default, now = object_lock.parse_configuration(text.encode()).default, clock.utcnow()
+        if default is None:
+            return DefaultLock()
+        return DefaultLock(default.mode, (default.until(now) - now).days)
 
     def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
         configuration = bucket_settings.for_bucket(bucket).lock

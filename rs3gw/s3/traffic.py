@@ -12,6 +12,7 @@ from django.http.response import HttpResponseBase
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_writes
+from replication.regions import mirror_terms
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import (
@@ -149,6 +150,9 @@ def _deliver_bucket_log(name: str, lines: list[str]) -> bool:
     key = _log_key(place["prefix"])
     try:
         target = selectors.get_bucket(place["bucket"])
+        if target.writes_held_for and not mirror_terms.is_main_for(source):
+            # A standby cannot store them, and must not collect them until a fail-over.
+            return True
         # A line starts with the owner. Another account may have taken over a bucket's name.
         body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
         if not body or source.owner != target.owner:

@@ -14,7 +14,14 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 from django.db import OperationalError, connection, transaction
 
-from replication.core.events import PLACED, REFILLS, REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.events import (
+    MIRRORED,
+    PLACED,
+    REFILLS,
+    REGISTER_KINDS,
+    EventKind,
+    ReplicationEvent,
+)
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.own_region import local_only_reason
 from replication.log import (
@@ -311,7 +318,7 @@ def _apply_or_redirect_to_stand_in(
 def _apply_unless_protected(
     event: ReplicationEvent, state: _BatchState
 ) -> tuple[ItemResult, int | None]:
-    """Apply an event, unless the gate refuses it for the versions that its key holds here."""
+    """Apply an event, unless the gate refuses it for what its key or its bucket has here."""
     dot = event.actor, event.seq
     is_checked = event.kind in entries.KEY_KINDS and dot not in state.written
     if state.gate is not None and is_checked and (place := state.places.find(event)):
@@ -319,6 +326,8 @@ def _apply_unless_protected(
         if isinstance(checked, ItemResult):
             return checked, None
         event = checked
+    if state.gate and event.kind in SETTING_NAMES and (held := state.gate.protect_setting(event)):
+        return held, None
     code, shard = _apply_event(event, state)
     return _result(event, code, newer=state.newer.get(dot)), shard
 
@@ -372,7 +381,8 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     node, which logs it for its own region under the event's own dot.
     """
     is_from_here = event.origin_region == settings.RS3GW_REGION
-    if not is_from_here and local_only_reason(event.kind, event.payload):
+    is_local_only = not is_from_here and local_only_reason(event.kind, event.payload)
+    if is_local_only and (MIRRORED not in event.payload or event.kind not in SETTING_NAMES):
         # It is not passed on either: members of an earlier release would carry it out.
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)

@@ -86,6 +86,7 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
     bucket, event = commit.run(change)
     audit_trail.record_change("bucket", name, None, {"owner": owner})
     write_modes.replicate_and_wait(event, shard=shard)
+    region_hooks.bucket_created(bucket)
     return bucket
 
 

@@ -14,6 +14,7 @@ from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
 from replication.models import AppliedActor, Register
 from replication.regions.core.copy_comparison import ATTRIBUTE, change_detail
+from replication.regions.standby import outgoing_settings
 from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
 from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
@@ -223,6 +224,7 @@ def bucket_setting_parcels(selection: Selection) -> list[OutgoingEvent]:
         event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
         # An earlier release passes a change on to its members again only if a rule has placed it.
         events.append(restoration_event(event, last_selection_change_hlc(selection.ranked)))
+    events = [outgoing_settings.marked(event, selection.ranked) for event in events]
     parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
 

@@ -2,26 +2,28 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
 from django.conf import settings
 
-from replication.core.events import REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.events import MIRRORED, REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.own_region import local_only_reason
-from replication.log import entries
+from replication.log import bucket_state, entries
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
-from replication.regions import pairing_keys, secrets_between_regions
+from replication.regions import mirror_terms, pairing_keys, secrets_between_regions
 from replication.regions.delete_guard import delete_counts
-from replication.regions.gate import change_rights, destination_buckets, protection
+from replication.regions.gate import change_rights, destination_buckets, mirror_changes, protection
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.refusals import services as refusals
+from replication.regions.standby import held_changes
 from rs3gw.common.errors import SealError
 from rs3gw.storage import selectors
 from rs3gw.storage.core.siblings import Dot
@@ -42,6 +44,10 @@ class Gate:
         self._first: dict[str, Source] = {}
         self._accounts: dict[Dot, str] = {}
         self._refused: dict[Dot, tuple[ReplicationEvent, Refusal]] = {}
+        self._mirror = mirror_terms.active_with(region)
+        # Settings that protect a mirror's bucket, and the changes that an admin has to approve.
+        self._protective: dict[Dot, mirror_terms.Mirror] = {}
+        self._held: dict[Dot, tuple[ReplicationEvent, str]] = {}
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
@@ -63,7 +69,21 @@ class Gate:
         checked = protection.check_change(event, bucket)
         return self._result(event, checked) if isinstance(checked, Refusal) else checked
 
+    def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
+        dot = event.actor, event.seq
+        if dot not in self._protective:
+            return None
+        # A new incarnation continues the bucket that has its name.
+        place = bucket_state.resolve_bucket(event, self._records.get(event.bucket_incarnation))
+        reason = place and mirror_changes.weakening_by(event, place.bucket, self._protective[dot])
+        if not reason:
+            return None
+        self._held[dot] = event, reason
+        return self._result(event, Refusal("superseded"))
+
     def record_refusals(self) -> None:
+        for event, description in self._held.values():
+            held_changes.hold(event, region=self._region, description=description)
         counts: Counter[tuple[str, str, str]] = Counter()
         examples = {}
         for dot, (event, refusal) in self._refused.items():
@@ -97,11 +117,44 @@ class Gate:
             return event
         if stand_ins.has_member_only_fields(event):
             raise ValueError("it has fields that stay inside a region")
+        if event.kind not in entries.KEY_KINDS:
+            return self._check_bucket_change(event)
         if local_only_reason(event.kind, event.payload):
+            return Refusal("superseded")
+        return self._check_key_change(event)
+
+    def _check_bucket_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        is_marked, mirror = mirror_changes.is_marked(event), self._mirror
+        if is_marked and (refusal := mirror_changes.check_sender(mirror)):
+            return refusal
+        is_local_only = bool(local_only_reason(event.kind, event.payload))
+        if is_local_only and not is_marked:
             return Refusal("superseded")
         decision = self._decide(event)
         if isinstance(decision, Refusal):
+            return Refusal("superseded") if is_local_only else decision
+        is_of_mirror = mirror is not None and mirror_changes.has_bucket(mirror, decision)
+        if protecting := mirror_changes.protecting_mirror(event, decision, self._region):
+            self._protective[event.actor, event.seq] = protecting
+        if is_of_mirror and is_marked:
+            return self._accept_from_mirror(mirror_changes.addressed_to(event, decision))
+        if is_local_only:
+            return Refusal("superseded")
+        payload = {name: value for name, value in event.payload.items() if name != MIRRORED}
+        return change_rights.check_change(replace(event, payload=payload), decision)
+
+    def _accept_from_mirror(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        if event.kind != EventKind.DELETE_BUCKET:
+            return event
+        self._held[event.actor, event.seq] = event, held_changes.DELETION_DESCRIPTION
+        return Refusal("superseded")
+
+    def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        decision = self._decide(event)
+        if isinstance(decision, Refusal):
             return decision
+        if self._mirror is not None:
+            event = mirror_changes.with_notified_mark(event)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entries.TOMBSTONE_KINDS

@@ -16,7 +16,7 @@ from replication.core.setting_table import SETTINGS, Scope
 from replication.log import entries
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core.bucket_admission import AdmissionMode
-from replication.regions.gate.core.locks import KEPT_BY
+from replication.regions.gate.core.locks import KEPT_BY, is_extended_by
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.refusals.core import SETTINGS_STAY
@@ -146,7 +146,8 @@ def _with_default_retention(event: ReplicationEvent, admitted: Admitted) -> Repl
     # Counted from the write, so that every node that receives it stores the same date.
     written_at = clock.from_ms(hlc.physical_ms(event.hlc))
     retention = s3_rules.current_rules().default_retention(admitted.bucket, written_at)
-    if lock.get("mode") or not retention:
+    is_extended = admitted.extends_retention and is_extended_by(lock, retention)
+    if not retention or (lock.get("mode") and not is_extended):
         return event
     lock = {**lock, **retention, KEPT_BY: settings.RS3GW_REGION}
     return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})

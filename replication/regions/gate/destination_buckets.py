@@ -14,6 +14,7 @@ from replication.regions.gate import s3_rules
 from replication.regions.gate.core import bucket_admission
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Holder, Refused, Source
 from replication.regions.openings import services as openings
+from replication.regions.standby import held_changes
 from rs3gw.common import clock, database
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -32,6 +33,8 @@ class Admitted:
         incarnation: What the changes name here.
         is_copy: Whether that bucket is a copy of the source. Any other bucket was here before.
         gives_retention: Whether versions without a retention get the bucket's default.
+        extends_retention: Whether versions with a shorter one get it too, because a mirror has
+            sent a weaker default that was not approved here.
     """
 
     source: Source
@@ -40,6 +43,7 @@ class Admitted:
     incarnation: str
     is_copy: bool
     gives_retention: bool
+    extends_retention: bool = False
 
     @property
     def is_of_other_account(self) -> bool:
@@ -90,7 +94,8 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
     gives_retention = way is not AdmissionMode.SAME_BUCKET or (
         is_copy and _has_local_default_retention(bucket)
     )
-    return Admitted(source, way, bucket, incarnation, is_copy, gives_retention)
+    extends = bucket is not None and held_changes.keeps_default_retention(bucket)
+    return Admitted(source, way, bucket, incarnation, is_copy, gives_retention or extends, extends)
 
 
 def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) -> bool:

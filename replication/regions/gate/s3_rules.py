@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Protocol
 
+from replication.regions.gate.core.weakening import DefaultLock
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 
@@ -23,6 +24,9 @@ class S3Rules(Protocol):
     def is_public_acl(self, value: Mapping[str, Any]) -> bool: ...
 
     def has_object_lock(self, bucket: Bucket) -> bool: ...
+
+    def parse_lock(self, text: str) -> DefaultLock:
+        """Read the stored text of an Object Lock configuration."""
 
     def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
         """Return `mode` and `until` for a version that has no retention; empty for none."""

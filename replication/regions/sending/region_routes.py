@@ -1,6 +1,7 @@
 """Builds the route to each remote region: its sender, and the events that rules select."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from django.conf import settings
 
@@ -17,6 +18,7 @@ from replication.regions import pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.sending.region_sender import RegionSender
+from replication.regions.standby import outgoing_settings
 from rs3gw.common import database, identity, process_state
 
 # Each object is a request of its own there, and a lane's lease lasts a minute.
@@ -114,6 +116,8 @@ def _region_selector(
                 else None
             )
         rules = bucket_owners.rules_for(entry.event, rules)
+        if not entry.event.key:
+            entry = replace(entry, event=outgoing_settings.marked(entry.event, rules))
         rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
         if rule is not None:
             return None if rule.is_paused else OutgoingEvent(entry, rule)

@@ -3,6 +3,7 @@
 A run does a limited amount of work and stores a checkpoint; the next run continues there.
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
+Of a mirror's regions, only the main region deletes; the other one gets its deletes.
 An operator can also run the rules of one bucket at once, on any node.
 """
 
@@ -21,7 +22,9 @@ from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
+from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
+from replication.regions.standby.lifecycle_limits import ExpiryLimit
 from rs3gw.common import clock, confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import capture
@@ -105,6 +108,12 @@ def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
     confirmation.require_confirmed()
     if bucket.writes_held_for:
         raise WritesHeld(bucket.writes_held_for)
+    if not mirror_terms.is_main_for(bucket):
+        raise S3Error(
+            "InvalidRequest",
+            f"This region is the standby for {bucket.name}. Run its lifecycle rules in the main "
+            "region.",
+        )
     if is_exact_import_open(bucket.name):
         raise S3Error(
             "InvalidRequest",
@@ -203,10 +212,13 @@ class LifecycleScan:
     def _walk_bucket(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> bool:
         """Apply the rules to each key; return False when the time of this run is over."""
         deleting = [rule for rule in rules if rule.is_enabled and _has_expiration(rule)]
-        if not deleting:
+        if not deleting or not mirror_terms.is_main_for(bucket):
             return True
+        limit = ExpiryLimit(bucket)
         deleted_before = self._result.older_versions
         for group in scan_version_groups(bucket, deleting, self._now, after=self.position.key):
+            if limit.is_stopped or not mirror_terms.is_main_for(bucket):
+                return True
             # A key may be left half done if that is progress: deleted versions are not read again.
             may_stop = group.is_first or self._result.older_versions > deleted_before
             if (group.is_first and self._keys_left <= 0) or (may_stop and self._is_late()):
@@ -214,7 +226,8 @@ class LifecycleScan:
             self._keys_left -= group.is_first
             by_id = {entry.version_id: entry for entry in group.entries}
             for deletion in group.deletions(deleting, self._now, self._day_seconds):
-                self._delete(bucket, by_id[deletion.version_id], deletion)
+                if limit.admit(by_id[deletion.version_id]):
+                    self._delete(bucket, by_id[deletion.version_id], deletion)
             if group.is_last:
                 self.position = Checkpoint(bucket.name, group.key)
                 deleted_before = self._result.older_versions

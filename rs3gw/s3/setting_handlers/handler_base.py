@@ -16,6 +16,7 @@ from django.http.response import HttpResponseBase
 from replication.core.setting_table import BucketSetting, S3Api
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
+from replication.regions.standby import setting_notes
 from rs3gw.common import typed_fields
 from rs3gw.common.json_text import read_json
 from rs3gw.s3 import bucket_settings
@@ -81,7 +82,7 @@ class SettingHandler:
 
     def warnings(self, bucket: Bucket) -> list[str]:
         """Return a sentence for each part of the stored setting that has no effect."""
-        return []
+        return setting_notes.notes(bucket, self.name)
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         """Return the context of `s3/_effects.html`: what saving a document would do."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from django import forms
 
+from replication.regions import mirror_terms
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.s3.lifecycle.core import expiry_decisions
@@ -135,6 +136,15 @@ class Handler(S3SettingHandler):
 
     def summary(self, bucket: Bucket) -> list[str]:
         return [describe_rule(rule) for rule in rules_of(bucket)]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        # A mirror brings rules that were written for the classes of its other region.
+        named = referenced_classes(rules_of(bucket)) if mirror_terms.mirrors_of(bucket) else set()
+        return super().warnings(bucket) + [
+            f"No data moves to {name}: this region has no endpoint for that storage class."
+            for name in sorted(named)
+            if not has_endpoint(name)
+        ]
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         classes = known_classes(bucket)

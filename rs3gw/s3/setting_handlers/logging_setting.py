@@ -41,3 +41,10 @@ class Handler(S3SettingHandler):
     def summary(self, bucket: Bucket) -> list[str]:
         target = traffic.logging_target(bucket)
         return [f"Written to {target['bucket']}/{target['prefix']}"] if target else []
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found, name = super().warnings(bucket), traffic.logging_target(bucket).get("bucket")
+        target = selectors.find_bucket(name) if name else None
+        if name and (target is None or target.owner != bucket.owner):
+            found.append(f"Logs are dropped: {bucket.owner} has no bucket {name} in this region.")
+        return found

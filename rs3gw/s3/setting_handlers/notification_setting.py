@@ -9,6 +9,7 @@ from django.conf import settings
 
 from rs3gw.notifications import targets
 from rs3gw.notifications.core import event_filters
+from rs3gw.notifications.models import NotificationTarget
 from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
 from rs3gw.s3.notifications.operations import get_notification, put_notification
 from rs3gw.s3.setting_handlers.form_base import RuleForm, Values, text_field
@@ -83,4 +84,12 @@ class Handler(S3SettingHandler):
                 else f" Not sent: {bucket.owner} may not use this target."
             )
             for rule in event_filters.parse_rules(bucket.notification)
+        ]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        named = {rule.target for rule in event_filters.parse_rules(bucket.notification)}
+        missing = named - set(NotificationTarget.objects.values_list("name", flat=True))
+        return super().warnings(bucket) + [
+            f"Nothing is sent to {name}: this region has no such target."
+            for name in sorted(missing)
         ]

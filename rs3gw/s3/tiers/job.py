@@ -20,6 +20,7 @@ from replication.log import bodies, moved_bodies
 from replication.log.core.body_placement import BodyAction
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
+from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.repair.healing import body_checks, body_requests, transfers
 from rs3gw.common import clock
@@ -122,7 +123,7 @@ class _JobRun:
             rules = rules_transitioning_to(rules_of(bucket), targets)
             if not self.is_acting or not rules or bucket.name < at_bucket:
                 continue
-            if is_exact_import_open(bucket.name):
+            if is_exact_import_open(bucket.name) or not mirror_terms.is_main_for(bucket):
                 continue
             after = at_key if bucket.name == at_bucket else ""
             for group in scan_version_groups(bucket, rules, now, after):

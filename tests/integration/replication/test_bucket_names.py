@@ -36,6 +36,7 @@ HOLDERS = {
     "bandwidth limit": ["BandwidthLimit.name", "bandwidth:"],
     "main site": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
     "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:"],
+    "held changes": ["held-change:"],
     "read-through": ["ReplicationRegion.read_through_buckets"],
     "openings": ["BucketOpening.bucket", "opening:", "Refusal.bucket", "refusal:"],
     "usage history": ["UsageDay.bucket", "Comparison.bucket"],

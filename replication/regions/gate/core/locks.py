@@ -48,6 +48,13 @@ def weakens(name: str, lock: Lock, value: Lock) -> bool:
     return not is_as_strict or str(value.get("until", "")) < str(lock["until"])
 
 
+def is_extended_by(lock: Lock, retention: Lock) -> bool:
+    """Return whether a retention protects a version more than its own, and in no respect less."""
+    if not lock.get("mode") or not retention:
+        return False
+    return weakens(RETENTION, retention, lock) and not weakens(RETENTION, lock, retention)
+
+
 def strictest_lock(stored: Lock, arriving: Lock, now: str) -> dict[str, Any]:
     """Return the lock of a version that arrives again: it protects no less than the stored one."""
     is_weaker = is_retained(stored, now) and weakens(RETENTION, stored, arriving)

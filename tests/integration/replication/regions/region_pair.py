@@ -14,7 +14,7 @@ from replication.log import event_log
 from replication.log.sending import lanes, link_breakers
 from replication.log.writes import object_writes
 from replication.regions.sending.region_routes import region_route
-from rs3gw.common import identity
+from rs3gw.common import cache, identity
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -87,6 +87,7 @@ class Regions:
         identity.load.cache_clear()
         clock_shards.shard_count.cache_clear()
         conf.clear_cache()
+        cache.invalidate()
         selectors.invalidate_cache()
         link_breakers.clear_cache()
 

@@ -1,0 +1,114 @@
+"""Checks the changes of a whole bucket that the other region of a mirror sends.
+
+Settings are applied, except those that protect the bucket less. Those, and the bucket's deletion,
+are held for an admin of this region.
+"""
+
+import json
+from dataclasses import replace
+
+from replication.core.events import MIRRORED, NOTIFIED, EventKind, ReplicationEvent
+from replication.core.failure_causes import Cause
+from replication.core.own_region import is_sent_by_mirror
+from replication.core.setting_table import SETTINGS, Standby
+from replication.log import bucket_state
+from replication.log.notification_hooks import NOTIFY
+from replication.log.writes import bucket_writes
+from replication.regions import mirror_terms
+from replication.regions.delete_guard import delete_counts
+from replication.regions.delete_guard.core import limits_from_json
+from replication.regions.gate import s3_rules
+from replication.regions.gate.core import weakening
+from replication.regions.gate.core.refusal import Refusal
+from replication.regions.gate.destination_buckets import Admitted
+from replication.regions.mirror_terms import WRITES_BOTH, Mirror
+from replication.regions.standby import held_changes
+from replication.regions.transforms.copy_policies import setting_of
+from rs3gw.common import hlc
+from rs3gw.storage.core.version_at_time import History
+from rs3gw.storage.models import Bucket
+
+
+def is_marked(event: ReplicationEvent) -> bool:
+    """Return whether the sender says that a mirror covers this change."""
+    return MIRRORED in event.payload and is_sent_by_mirror(event.kind, event.payload)
+
+
+def with_notified_mark(event: ReplicationEvent) -> ReplicationEvent:
+    """Record in an event that the other region has sent its notifications."""
+    if NOTIFY not in event.payload:
+        return event
+    return replace(event, payload={**event.payload, NOTIFIED: True})
+
+
+def has_bucket(mirror: Mirror, admitted: Admitted) -> bool:
+    """Return whether admitted changes go into a bucket of the mirror, or make one."""
+    if admitted.is_of_other_account:
+        return False
+    if admitted.bucket is None:
+        source = admitted.source
+        return mirror.covers(source.name) and source.home_region in (mirror.region, mirror.origin)
+    return mirror_terms.has_bucket(mirror, admitted.bucket)
+
+
+def check_sender(mirror: Mirror | None) -> Refusal | None:
+    """Refuse a marked change unless its sender may make it. Either region may learn that late."""
+    if mirror and (
+        mirror.writes == WRITES_BOTH or mirror_terms.main_region(mirror) == mirror.region
+    ):
+        return None
+    return Refusal("retry", Cause.NOT_MAIN)
+
+
+def addressed_to(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent:
+    """Return a setting for the bucket here, which may have been created again meanwhile."""
+    bucket, incarnation = admitted.bucket, admitted.incarnation
+    generations = [] if bucket is None else bucket_state.undeleted_generations(bucket)
+    if bucket and all(str(one.incarnation) != incarnation for one in generations):
+        is_new = bucket_state.find_known_bucket(incarnation) is None
+        is_stale = event.hlc < max(one.create_hlc for one in generations)
+        if not is_new and not is_stale:
+            incarnation = str(bucket.incarnation)
+    return replace(event, bucket_incarnation=incarnation)
+
+
+def protecting_mirror(event: ReplicationEvent, admitted: Admitted, region: str) -> Mirror | None:
+    """Return the mirror because of which a change may not weaken a setting, if there is one.
+
+    Its earlier terms count too: the other region can end it, and go on with an ordinary rule.
+    """
+    setting = SETTINGS.get(setting_of(event))
+    if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
+        return None
+    return next((one for one in mirror_terms.ever_with(region) if has_bucket(one, admitted)), None)
+
+
+def weakening_by(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) -> str:
+    """Describe how a change of a setting would protect a bucket less; "" if it would not."""
+    name = setting_of(event)
+    stored_hlc = held_changes.setting_hlc(bucket, name)
+    if stored_hlc > event.hlc:
+        # It loses against the stored value.
+        return ""
+    if not stored_hlc and hlc.physical_ms(event.hlc) < mirror.since_ms:
+        # The admin here has accepted the mirror with the settings that it had then.
+        return ""
+    return _compare(name, bucket, event)
+
+
+def _compare(name: str, bucket: Bucket, event: ReplicationEvent) -> str:
+    current = bucket_writes.get_bucket_setting(bucket, name) or ""
+    new = str(event.payload["text"]) if event.kind == EventKind.PUT_BUCKET_SETTING else ""
+    match name:
+        case "history":
+            return weakening.weaker_history(History.from_text(current), History.from_text(new))
+        case "versioning":
+            return weakening.weaker_versioning(current, new)
+        case "object_lock":
+            parse = s3_rules.current_rules().parse_lock
+            return weakening.weaker_lock(*(parse(one) if one else None for one in (current, new)))
+        case "delete_guard":
+            limits = limits_from_json(json.loads(new or "{}"), delete_counts.default_limits())
+            return weakening.weaker_guard(delete_counts.limits_of(bucket), limits)
+    # A setting without a comparison of its own.
+    return "" if current in ("", new) else f"Change the setting {SETTINGS[name].label}."

@@ -1,0 +1,67 @@
+"""Carries out an admin's decision about a held change."""
+
+from cluster import conf
+from replication.core.events import ReplicationEvent
+from replication.log import entries
+from replication.log.core.batch_results import DELIVERED_CODES
+from replication.log.core.envelope import Batch
+from replication.log.errors import ControlError
+from replication.log.receiving import applier
+from replication.log.writes import bucket_writes, write_modes
+from replication.regions.standby import held_changes
+from replication.regions.standby.held_changes import (
+    APPROVED,
+    DELETION,
+    LIFECYCLE,
+    REJECTED,
+    HeldChange,
+    Stored,
+)
+from rs3gw.common import identity
+from rs3gw.storage import selectors
+
+PERMISSION = "replication.change_replicationregion"
+
+
+def approve(change_id: str, *, author: str) -> HeldChange:
+    """Let a held change take effect; a copy that still has objects is opened for their removal.
+
+    Raises:
+        ControlError: No such change waits, or it cannot be applied.
+    """
+    stored = _find(change_id)
+    write_modes.require_writable()
+    if stored.value["kind"] == DELETION:
+        if selectors.is_bucket_empty(stored.bucket) and not stored.bucket.history:
+            bucket_writes.delete_bucket(bucket=stored.bucket)
+    elif stored.value["kind"] != LIFECYCLE:
+        _apply_setting(stored)
+    return stored.save_decision(APPROVED, author)
+
+
+def reject(change_id: str, *, author: str) -> HeldChange:
+    """Keep a bucket as it is. The change can still be approved later."""
+    return _find(change_id).save_decision(REJECTED, author)
+
+
+def _find(change_id: str) -> Stored:
+    for stored in held_changes.stored_changes():
+        if stored.change.id == change_id:
+            return stored
+    raise ControlError(
+        "This change no longer waits: it was approved, or a later one has replaced it. "
+        "List the held changes again."
+    )
+
+
+def _apply_setting(stored: Stored) -> None:
+    """Apply the change with its own time, so that a later one from its region still wins."""
+    node_id, region = identity.load().node_id, stored.value["region"]
+    event = entries.as_copy(ReplicationEvent.from_wire(stored.value["event"]))
+    batch = Batch(
+        sender_node=node_id, sender_region=region, cluster_id=conf.cluster_id(), events=(event,)
+    )
+    sender = applier.Sender(node_id=node_id, region=region)
+    [result] = applier.apply_batch(batch, sender, is_admitted=True)
+    if result.code not in DELIVERED_CODES:
+        raise ControlError(f"The change could not be applied: {result.reason}. Try again.")

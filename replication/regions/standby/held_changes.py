@@ -1,0 +1,201 @@
+"""Changes from a mirror's other region that take effect here only if an admin approves them.
+
+Each is a register of this region's nodes, which no other region can write. A bucket has at most one
+of each kind: a later change replaces an earlier one, and has another ID.
+"""
+
+import functools
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from django.db.models import Max
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log import bucket_state, registers, write_holds
+from replication.log.writes.bucket_writes import setting_scope
+from replication.log.writes.register_writes import put_register
+from replication.models import Register
+from replication.regions import mirror_terms
+from rs3gw.common import cache, clock, hlc
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+
+SCOPE = "held-change"
+DELETION, LIFECYCLE = "deletion", "lifecycle"
+WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
+DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeldChange:
+    """A change from a mirror's other region that needs the approval of an admin here."""
+
+    id: str
+    bucket: str
+    region: str
+    kind: str
+    description: str
+    author: str
+    changed_at: datetime
+    state: str
+    decided_by: str
+
+
+@dataclass(frozen=True, slots=True)
+class Stored:
+    """A held change with its register and its bucket."""
+
+    name: str
+    value: Mapping[str, Any]
+    bucket: Bucket
+
+    @property
+    def change(self) -> HeldChange:
+        value = self.value
+        return HeldChange(
+            id=f"{self.bucket.name}-{value['kind']}-{value['hlc']:x}",
+            bucket=self.bucket.name,
+            region=value["region"],
+            kind=value["kind"],
+            description=value["description"],
+            author=value["author"],
+            changed_at=clock.from_ms(hlc.physical_ms(value["hlc"])),
+            state=value["state"],
+            decided_by=value.get("decided_by", ""),
+        )
+
+    def save_decision(self, state: str, author: str) -> HeldChange:
+        value = {**self.value, "state": state, "decided_by": author}
+        put_register(scope=SCOPE, name=self.name, value=value, author=author)
+        return Stored(self.name, value, self.bucket).change
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, _apply)
+
+
+def _apply(name: str, value: registers.Value) -> None:
+    cache.invalidate()
+    if value and value["kind"] == DELETION and value["state"] != WAITING:
+        write_holds.update_buckets()
+
+
+def hold(event: ReplicationEvent, *, region: str, description: str) -> None:
+    """Store a weaker setting or a bucket's deletion, unless it or a later one is stored."""
+    bucket = selectors.find_incarnation(event.bucket_incarnation)
+    if bucket is not None:
+        kind = DELETION if event.kind == EventKind.DELETE_BUCKET else str(event.payload["name"])
+        author = str(event.payload.get("author", ""))
+        details = {"region": region, "author": author, "event": event.to_wire()}
+        store(bucket, kind, event.hlc, {**details, "description": description})
+
+
+def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, object]) -> None:
+    """Store a held change with its `region`, `author` and `description`."""
+    known = read(bucket, kind)
+    if known is None or known["hlc"] < changed_hlc:
+        value = {**details, "kind": kind, "hlc": changed_hlc, "state": WAITING}
+        value["incarnation"] = str(bucket.incarnation)
+        put_register(
+            scope=SCOPE, name=_name(bucket, kind), value=value, author=str(value["region"])
+        )
+
+
+def read(bucket: Bucket, kind: str) -> Mapping[str, Any] | None:
+    """Return a bucket's latest held change of a kind, even if it no longer matters."""
+    value = registers.read(SCOPE, _name(bucket, kind))
+    return value if value and _is_of(bucket, value) else None
+
+
+def _is_of(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+    """Return whether a change was held for this bucket, not for an earlier one of its name."""
+    generations = bucket_state.undeleted_generations(bucket)
+    return any(str(one.incarnation) == value["incarnation"] for one in generations)
+
+
+def _name(bucket: Bucket, kind: str) -> str:
+    return f"{bucket.name}/{kind}"
+
+
+def setting_hlc(bucket: Bucket, name: str) -> int:
+    """Return the time of the change that a bucket's setting has its value from; 0 if none."""
+    scopes = list(map(setting_scope, bucket_state.undeleted_generations(bucket)))
+    found = Register.objects.filter(scope__in=scopes, name=name)
+    return found.aggregate(newest=Max("hlc"))["newest"] or 0
+
+
+def created_hlc(bucket: Bucket) -> int:
+    """Return when a bucket, or the original of a copy, was last created."""
+    return max(one.create_hlc for one in bucket_state.undeleted_generations(bucket))
+
+
+def _matters(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+    """Return whether a change has neither taken effect nor been replaced by a later one."""
+    kind, changed_hlc = value["kind"], int(value["hlc"])
+    if not _is_of(bucket, value):
+        return False
+    if kind == DELETION:
+        return created_hlc(bucket) < changed_hlc
+    if value["state"] == APPROVED:
+        return False
+    if kind == LIFECYCLE:
+        return changed_hlc in (setting_hlc(bucket, "lifecycle"), setting_hlc(bucket, "history"))
+    return setting_hlc(bucket, kind) < changed_hlc
+
+
+def stored_changes() -> Iterator[Stored]:
+    """Yield the changes that wait, and the rejected ones that can still be approved."""
+    for name, value in registers.read_all([SCOPE]).items():
+        bucket = selectors.find_bucket(name.partition("/")[0])
+        if bucket and _matters(bucket, value):
+            yield Stored(name, value, bucket)
+
+
+def list_changes() -> list[HeldChange]:
+    changes = (one.change for one in stored_changes())
+    return sorted(changes, key=lambda one: (one.state != WAITING, one.bucket, one.kind))
+
+
+def waiting() -> list[HeldChange]:
+    return [change for change in list_changes() if change.state == WAITING]
+
+
+def find(bucket: Bucket, kind: str) -> HeldChange | None:
+    """Return a bucket's held change of a kind; this reads a cache unless there is one."""
+    name = _name(bucket, kind)
+    value = _stored_values("").get(name)
+    return Stored(name, value, bucket).change if value and _matters(bucket, value) else None
+
+
+@cache.cached
+def _stored_values(_: str) -> Mapping[str, Mapping[str, Any]]:
+    return registers.read_all([SCOPE])
+
+
+def is_original_deleted(bucket: Bucket) -> bool:
+    """Return whether a mirror's other region has deleted this bucket, and not created it again."""
+    return find(bucket, DELETION) is not None
+
+
+def keeps_default_retention(bucket: Bucket) -> bool:
+    """Return whether another region's weaker default retention has not been approved here."""
+    return find(bucket, "object_lock") is not None
+
+
+def mirror_holds() -> write_holds.HoldOf:
+    """Return the mirrors' write holds, without those of copies whose removal was approved."""
+    hold_of = mirror_terms.mirror_holds()
+
+    @functools.cache
+    def removals() -> dict[str, Any]:
+        rows = Register.objects.filter(scope=SCOPE, value__kind=DELETION, value__state=APPROVED)
+        return dict(rows.values_list("name", "value"))
+
+    def unless_approved(bucket: Bucket, own_hold: str) -> str:
+        region = hold_of(bucket, own_hold)
+        removal = removals().get(_name(bucket, DELETION)) if region else None
+        return own_hold if removal and _matters(bucket, removal) else region
+
+    return unless_approved

@@ -1,0 +1,27 @@
+"""Decides which region of a mirror sends the notifications of a change, so that only one does."""
+
+from replication.core.events import NOTIFIED, ReplicationEvent
+from replication.regions import mirror_terms
+from replication.regions.mirror_terms import WRITES_BOTH
+from rs3gw.common import hlc
+from rs3gw.storage.models import Bucket
+
+
+def is_notified_here(event: ReplicationEvent, bucket: Bucket, *, is_late: bool = False) -> bool:
+    """Return whether this region sends the notifications of a change.
+
+    Args:
+        is_late: Whether the change was found in the log afterwards.
+    """
+    if not mirror_terms.active():
+        return True
+    if not mirror_terms.is_main_for(bucket):
+        return False
+    for mirror in mirror_terms.mirrors_of(bucket):
+        is_earlier = hlc.physical_ms(event.hlc) < mirror_terms.main_since_ms(mirror)
+        if event.written_in == mirror.region:
+            # Without writes at the standby, it was written while that region was main.
+            return mirror.writes == WRITES_BOTH and not is_earlier and NOTIFIED not in event.payload
+        if is_late and is_earlier:
+            return False
+    return True

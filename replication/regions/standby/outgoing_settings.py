@@ -1,0 +1,67 @@
+"""Marks the changes of a whole bucket that its rule sends only because of a mirror."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication.core.events import MIRRORED, EventKind, ReplicationEvent
+from replication.core.own_region import is_sent_by_mirror
+from replication.core.rules import Rule
+from replication.core.setting_table import SETTINGS, Standby
+from replication.log import bucket_state, registers
+from replication.log.writes import bucket_writes
+from replication.models import Register
+from replication.regions import mirror_terms
+from replication.regions.mirror_terms import WRITES_BOTH, Mirror
+from rs3gw.common import hlc
+from rs3gw.storage.models import Bucket
+
+
+def marked(event: ReplicationEvent, rules: Sequence[Rule]) -> ReplicationEvent:
+    """Return an event with the mark `MIRRORED` if a mirror sends it, and otherwise without.
+
+    Args:
+        rules: The rules from the event's bucket to one region.
+    """
+    if event.key or not is_sent_by_mirror(event.kind, event.payload):
+        return event
+    # A change that arrived through one mirror is not sent as such through every rule.
+    payload = {name: value for name, value in event.payload.items() if name != MIRRORED}
+    mirror = mirror_terms.active_with(rules[0].region) if rules else None
+    keeps_name = all(rule.target_bucket == rule.bucket for rule in rules)
+    if mirror is not None and keeps_name and _is_sent(event, mirror):
+        payload[MIRRORED] = True
+    return replace(event, payload=payload)
+
+
+def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
+    if mirror.writes != WRITES_BOTH and mirror_terms.main_region(mirror) != settings.RS3GW_REGION:
+        return False
+    place = bucket_state.find_known_bucket(event.bucket_incarnation)
+    if place is None or not mirror_terms.has_bucket(mirror, place.bucket):
+        return False
+    if hlc.physical_ms(event.hlc) >= mirror.since_ms:
+        return True
+    # The log may reach back further than the mirror. The standby starts with the present state.
+    scope, name = f"bucket:{event.bucket_incarnation}", str(event.payload.get("name", ""))
+    is_deletion = event.kind == EventKind.DELETE_BUCKET
+    return not is_deletion and registers.hlc_of(scope, name) <= event.hlc
+
+
+def reset_earlier_settings(bucket: Bucket) -> None:
+    """Unset, for a new bucket, the settings that earlier buckets of its name had.
+
+    The standby keeps a deleted bucket's copy, and continues it as the copy of the new one.
+    """
+    if not mirror_terms.mirrors_of(bucket):
+        return
+    scopes = [f"bucket:{one}" for one in bucket_state.other_incarnations(str(bucket.incarnation))]
+    if not scopes:
+        return
+    earlier = Register.objects.filter(scope__in=scopes, is_deleted=False)
+    names = set(earlier.values_list("name", flat=True))
+    for name, setting in SETTINGS.items():
+        # Versioning cannot be unset, and the copy may have versions.
+        if name in names and setting.standby is not Standby.OWN and name != "versioning":
+            bucket_writes.delete_bucket_setting(bucket=bucket, name=name)
