@@ -12,6 +12,7 @@ TONES = {"done": "ok", "refused": "bad", "failed": "warn"}
 
 @admin.register(AuditEntry)
 class AuditEntryAdmin(ReadOnlyModelAdmin):
+    nouns = ("entry", "entries")
     list_title = "audit log"
     list_display = ["what", "person", "at", "result", "via", "address"]
     list_filter = ["outcome", "via", "who", "at"]

@@ -40,6 +40,9 @@ class Rs3gwAdminSite(admin.AdminSite):
     index_title = "Overview"
     enable_nav_sidebar = False
     site_url = None
+    empty_value_display = "–"
+    password_change_template = "admin/password_form.html"  # noqa: S105
+    password_change_done_template = "admin/password_changed.html"  # noqa: S105
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
         context = super().each_context(request)
@@ -87,8 +90,13 @@ class Rs3gwAdminSite(admin.AdminSite):
         return answer
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
-        """Hide Django's list of models, except on pages of one app."""
-        return super().get_app_list(request, app_label) if app_label else []
+        """Hide Django's list of models."""
+        return []
+
+    def app_index(  # type: ignore[override]
+        self, request: HttpRequest, app_label: str, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        return HttpResponseRedirect(reverse("admin:inner"))
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
         pages = [

@@ -1,6 +1,6 @@
 """Admin pages of people, with a role instead of individual permissions."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from allauth.account.models import EmailAddress
@@ -9,11 +9,12 @@ from allauth.socialaccount.models import SocialAccount, SocialApp, SocialToken
 from django import forms
 from django.contrib import admin
 from django.contrib.auth.admin import UserAdmin
-from django.contrib.auth.forms import AdminUserCreationForm, UserChangeForm
+from django.contrib.auth.forms import AdminPasswordChangeForm, AdminUserCreationForm, UsernameField
 from django.contrib.auth.models import Group, User
 from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest
 from django.urls import reverse
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
@@ -24,11 +25,9 @@ from rs3gw.people.models import ApiToken
 
 if TYPE_CHECKING:
     _CreationForm = AdminUserCreationForm[User]
-    _ChangeForm = UserChangeForm[User]
     _UserAdmin = UserAdmin[User]
 else:
     _CreationForm = AdminUserCreationForm
-    _ChangeForm = UserChangeForm
     _UserAdmin = UserAdmin
 
 admin.site.unregister(User)
@@ -39,6 +38,15 @@ for model in (EmailAddress, Authenticator, SocialAccount, SocialApp, SocialToken
 
 ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off"}
 CHOICES = [(role.value, f"{role.capitalize()}: {ROLE_DESCRIPTIONS[role]}") for role in Role]
+LOGIN_CHOICES = [("true", "With a password"), ("false", "Only with single sign-on")]
+WORDING = {
+    "username": ("Username", "Letters, digits and @ . + - _"),
+    "is_active": ("May log in", "Turn this off to block the person without deleting them."),
+    "usable_password": ("Logs in", ""),
+    "password1": ("Password", "At least 8 characters, and not a common password."),
+    "password2": ("Repeat the password", ""),
+    "email": ("E-mail", ""),
+}
 
 
 class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -50,13 +58,34 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
     )
 
 
+def _reword(fields: Mapping[str, forms.Field]) -> None:
+    """Replace the labels and help texts of Django's fields."""
+    for name, (label, help_text) in WORDING.items():
+        if name in fields:
+            fields[name].label, fields[name].help_text = label, help_text
+    if login := fields.get("usable_password"):
+        login.choices = LOGIN_CHOICES  # type: ignore[attr-defined]
+
+
 class NewPersonForm(_CreationForm, RoleForm):
-    pass
-
-
-class PersonForm(_ChangeForm, RoleForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
+        _reword(self.fields)
+
+
+class NewPasswordForm(AdminPasswordChangeForm):
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        _reword(self.fields)
+
+
+class PersonForm(RoleForm):
+    class Meta:
+        field_classes = {"username": UsernameField}
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        _reword(self.fields)
         self.initial.setdefault("role", services.role_of(self.instance))
         self.initial["needs_second_factor"] = services.person_of(self.instance).needs_second_factor
 
@@ -73,25 +102,27 @@ class PersonForm(_ChangeForm, RoleForm):
 
 @admin.register(User)
 class PersonAdmin(ServiceModelAdmin, _UserAdmin):
-    list_title = "people"
+    nouns = ("person", "people")
     add_form = NewPersonForm
     form = PersonForm
+    change_password_form = NewPasswordForm
+    add_form_template = None
+    change_user_password_template = "admin/password_form.html"  # noqa: S105
     list_display = ["username", "role", "email", "second_factor", "nodes", "last_login", "status"]
     list_filter = ["is_active"]
     search_fields = ["username", "email", "first_name", "last_name"]
     ordering = ["username"]
     actions = ["take_second_factor", "share"]
     filter_horizontal = ()
-    readonly_fields = ["second_factor", "last_login", "date_joined"]
+    readonly_fields = ["password_state", "second_factor", "last_login", "date_joined"]
     fieldsets = (
-        (None, {"fields": ["username", "password", "is_active"]}),
-        ("Role", {"fields": ["role", "needs_second_factor"]}),
-        ("Person", {"fields": ["first_name", "last_name", "email"]}),
-        ("Logins", {"fields": ["second_factor", "last_login", "date_joined"]}),
+        (None, {"fields": ["username", "role", "needs_second_factor", "is_active"]}),
+        ("Contact", {"fields": ["first_name", "last_name", "email"]}),
+        ("Logins", {"fields": ["password_state", "second_factor", "last_login", "date_joined"]}),
     )
     add_fieldsets = (
         (None, {"fields": ["username", "usable_password", "password1", "password2"]}),
-        ("Role", {"fields": ["role", "needs_second_factor"]}),
+        (None, {"fields": ["role", "needs_second_factor"]}),
     )
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[User]:
@@ -103,6 +134,12 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     def role(self, user: User) -> SafeString:
         role = services.role_of(user)
         return badge(role.capitalize(), ROLE_TONES[role]) if role else badge("None", "off")
+
+    @admin.display(description="Password")
+    def password_state(self, user: User) -> SafeString:
+        state = badge("Set", "ok") if user.has_usable_password() else badge("None", "off")
+        url = reverse("admin:auth_user_password_change", args=[user.pk])
+        return format_html('{} <a href="{}">Set a new password</a>', state, url)
 
     @admin.display(description="Second factor")
     def second_factor(self, user: User) -> SafeString:

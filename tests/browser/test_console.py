@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from replication.models import ReplicationRegion
+from rs3gw.console import navigation
 from rs3gw.storage.models import Bucket
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
@@ -34,6 +35,8 @@ PAGES = [
     "/admin/account/2fa/",
     "/admin/auth/user/",
     "/admin/auth/user/add/",
+    "/admin/password_change/",
+    "/admin/buckets/choose/?name=quota",
     "/admin/people/apitoken/",
     "/admin/audit/auditentry/",
     "/admin/cluster/jointoken/",
@@ -96,6 +99,15 @@ def test_all_pages_pass_accessibility_checks(busy_node, open_page):
         if lines := violations_in_both_schemes(page):
             found[path] = lines
     assert found == {}
+
+
+def test_menu_fits_a_height_of_768_px(busy_node, open_page, monkeypatch):
+    waiting = dict.fromkeys(navigation.DECISIONS.values(), 1)
+    monkeypatch.setattr(navigation, "pending_decision_counts", lambda: waiting)
+    page = open_page("/admin/inner/", width=1366, height=768)
+    shoot(page, "menu")
+
+    assert page.locator("#sections").evaluate("menu => menu.scrollHeight <= menu.clientHeight")
 
 
 def test_login_page_has_no_navigation(node, open_page):

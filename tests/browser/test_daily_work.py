@@ -129,6 +129,8 @@ def me(visit, world):
 def test_rule_is_created_despite_session_expiry(me, world):
     me.open("Rules", "(Add|New) .*rule")
     assert me.field("Bucket").input_value() == ""
+    for group in ("Names", "Which objects", "How fast"):
+        me.page.locator("summary", has_text=group).press("Enter")
     me.fill(
         {"Name": "to-eu", "Bucket": "photos", "Destination region": "eu", "RPO target": "1,5 h"}
     )
@@ -140,7 +142,7 @@ def test_rule_is_created_despite_session_expiry(me, world):
     me.log_in()
     me.sees("Here is what you typed", "rule")
     me.press("Save")
-    me.sees("was added")
+    me.sees("Created the rule")
     rule = world.api(world.nodes[0], "GET", "/api/rules/to-eu/")
     assert (rule["filter"], rule["rpo_seconds"]) == ({"prefix": "eu/"}, 5400)
 
@@ -157,7 +159,7 @@ def test_rule_change_is_found_and_reverted(me, world):
 
 
 def test_bandwidth_is_limited_during_office_hours(me, world):
-    me.open("Bandwidth", "(Add|New) .*limit")
+    me.open("All pages", "Bandwidth", "(Add|New) .*limit")
     me.fill({"Limits at certain hours": "Sat 1.500 MB/s"})
     me.sees("Write 1500 or 1.5")
     me.fill({"Limits at certain hours": "Sat 1,5 MB/s"})
@@ -253,7 +255,7 @@ def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
 def test_colleague_needs_a_second_factor_on_every_node(me, visit, world):
     first, second, _ = world.nodes
     me.open("People", "(Add|New) .*")
-    me.fill({"Username": "vera", "Password": PASSWORD, "Password confirmation": PASSWORD})
+    me.fill({"Username": "vera", "Password": PASSWORD, "Repeat the password": PASSWORD})
     me.field("Require a second factor").press("Space")
     me.sees("Viewer", "person")
     me.press("Save")

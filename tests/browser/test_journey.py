@@ -95,6 +95,8 @@ def test_first_day_walkthrough_with_two_regions(world, admin):
     admin.locator(".messagelist .success").wait_for()
 
     admin.goto("/admin/replication/bucketreplicationconfig/add/")
+    for group in ("Names", "Which objects"):
+        admin.locator("summary", has_text=group).click()
     admin.fill("#id_name", "photos-to-dublin")
     admin.select_option("#id_bucket", "photos")
     admin.select_option("#id_region", label="eu-west-1")

@@ -14,6 +14,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ClockShard
 from rs3gw.storage.selectors import get_bucket
 from tests.answers import peers_answer
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
@@ -88,21 +89,48 @@ def test_rule_is_edited_with_live_preview(rule, open_page):
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "tmp/"}
 
 
+def test_new_rule_needs_only_a_bucket_and_a_destination(busy_node, open_page, monkeypatch):
+    peers_answer(monkeypatch, SPACE.path, lambda _: 5 * 2**40)
+    ClockShard.objects.update(seq=1000, position=1000)
+    page = open_page("/admin/replication/bucketreplicationconfig/add/", is_judged=True)
+    page.locator("#rule-preview", has_text="Choose a bucket and a destination").wait_for()
+    shoot(page, "rule-new")
+    fields = page.locator("#bucketreplicationconfig_form .field :is(input, select, textarea)")
+    assert fields.locator("visible=true").count() == 2
+
+    page.select_option("#id_bucket", "backups")
+    expect(page.locator("#id_name")).to_have_attribute("placeholder", "backups-to-eu-west-1")
+    for summary in page.locator(".folded summary").all():
+        summary.click()
+    expect(page.locator(".lines select").nth(1)).to_contain_text("starts with")
+    page.get_by_label("Set tags").fill("copy=yes")
+    shoot(page, "rule-unfolded")
+    assert violations_in_both_schemes(page) == []
+    page.click("input[name=_save]")
+    page.locator(".messagelist .success").wait_for()
+
+    stored = BucketReplicationConfig.objects.get(name="backups-to-eu-west-1")
+    assert stored.encryption
+    assert stored.transforms == [{"kind": "tags", "set": {"copy": "yes"}}]
+
+
 def test_concurrent_rule_edit_shows_both_versions(rule, open_page):
     page = open_page(form_of(rule))
     rule_writes.pause_rule(rule, author="vera")
     page.fill("#id_rpo_seconds", "900")
-    page.click("input[name=_continue]")
+    page.click("input[name=_save]")
     both = page.locator(".both-sides")
     assert "vera changed this rule" in both.inner_text()
     shoot(page, "rule-both-sides")
     assert BucketReplicationConfig.objects.get().is_paused
+    page.locator("summary", has_text="State").click()
     page.check("#id_is_paused")
-    page.click("input[name=_continue]")
+    page.click("input[name=_save]")
     page.locator(".messagelist .success").wait_for()
     stored = BucketReplicationConfig.objects.get()
     assert (stored.is_paused, stored.rpo_seconds) == (True, 900)
 
+    page.goto(form_of(rule))
     page.click(".historylink")
     page.locator(".revisions li", has_text="vera").get_by_role("button").click()
     page.locator(".messagelist", has_text="Restored an earlier revision").wait_for()
@@ -119,6 +147,7 @@ def test_rule_form_fits_phone_width(rule, open_page):
 
 def test_hours_are_chosen_by_dragging_over_the_week(busy_node, open_page):
     page = open_page("/admin/replication/bucketreplicationconfig/add/", width=1440)
+    page.locator("summary", has_text="How fast").click()
     page.get_by_label("Thu 12:00").drag_to(page.get_by_label("Tue 09:00"))
     page.get_by_role("button", name="Wed 10:00 10 MiB/s", pressed=True).wait_for()
     assert page.input_value("#id_schedule") == "Tue-Thu 09:00-13:00, 10 MiB/s"

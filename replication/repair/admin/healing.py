@@ -94,6 +94,7 @@ def _count_and_size(bodies: int, size_bytes: int) -> str:
 
 @admin.register(HealingItem)
 class HealingItemAdmin(ReadOnlyModelAdmin):
+    nouns = ("object to fetch or check", "objects to fetch or check")
     list_display = ["sha256", "what", "size", "live_copies", "attempts", "problem", "created_at"]
     list_filter = ["kind"]
     search_fields = ["=sha256"]
@@ -115,6 +116,7 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
 
 @admin.register(DamagedBody)
 class DamagedBodyAdmin(ReadOnlyModelAdmin):
+    nouns = ("damaged copy", "damaged copies")
     list_display = ["what", "status", "reason", "size", "path", "found_at", "repaired_at"]
     list_filter = ["is_needed"]
     search_fields = ["=sha256", "=entry"]

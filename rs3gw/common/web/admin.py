@@ -7,9 +7,11 @@ other nodes, which must see its change.
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from django import forms
 from django.contrib import admin, messages
+from django.contrib.admin.widgets import RelatedFieldWidgetWrapper
 from django.core.paginator import Paginator
-from django.db.models import BigIntegerField, IntegerField, Model
+from django.db.models import BLANK_CHOICE_DASH, BigIntegerField, IntegerField, Model
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import reverse
@@ -21,6 +23,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
 
 COUNT_MAX = 10_000
+# The class of a fieldset that is closed until it needs attention.
+FOLDED = "folded"
 TONES = frozenset({"ok", "warn", "bad", "info", "off"})
 
 if TYPE_CHECKING:
@@ -127,11 +131,50 @@ class Rs3gwModelAdmin(_ModelAdmin):
     show_facets = admin.ShowFacets.NEVER
     list_per_page = 50
     list_title = ""
+    # What pages call one row and several, if not by the name of the model.
+    nouns: tuple[str, str] | None = None
+    empty_value_display = "–"
     # A browser's number input reads 1.000 as 1.
     formfield_overrides = {
         kind: {"form_class": CountField, "widget": CountField.widget}
         for kind in (IntegerField, BigIntegerField)
     }
+
+    @property
+    def noun(self) -> str:
+        return self.nouns[0] if self.nouns else str(self.opts.verbose_name)
+
+    @property
+    def plural_noun(self) -> str:
+        return self.nouns[1] if self.nouns else str(self.opts.verbose_name_plural)
+
+    def formfield_for_dbfield(self, db_field: Any, request: HttpRequest, **kwargs: Any) -> Any:
+        """Label the empty choice, and leave out Django's popups, which cannot show secrets."""
+        field: Any = super().formfield_for_dbfield(db_field, request, **kwargs)
+        if field is not None and isinstance(field.widget, RelatedFieldWidgetWrapper):
+            field.widget = field.widget.widget
+        if isinstance(field, forms.ModelChoiceField):
+            if field.empty_label is not None:
+                field.empty_label = "Choose …" if field.required else "None"
+        elif isinstance(field, forms.ChoiceField):
+            blank = ("", "Choose …" if field.required else "None")
+            choices: Any = field.choices
+            field.choices = [blank if each in BLANK_CHOICE_DASH else each for each in choices]
+        return field
+
+    def response_add(
+        self, request: HttpRequest, obj: Any, post_url_continue: str | None = None
+    ) -> HttpResponse:
+        messages.success(request, f"Created the {self.noun} {obj}.")
+        return self.response_post_save_add(request, obj)
+
+    def response_change(self, request: HttpRequest, obj: Any) -> HttpResponse:
+        messages.success(request, f"Saved the {self.noun} {obj}.")
+        return self.response_post_save_change(request, obj)
+
+    def response_delete(self, request: HttpRequest, obj_display: str, obj_id: Any) -> HttpResponse:
+        messages.success(request, f"Deleted the {self.noun} {obj_display}.")
+        return self.response_post_save_change(request, None)
 
     def get_action_choices(
         self, request: HttpRequest, default_choices: Any = None
@@ -143,7 +186,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Use the plural name of the model as the title."""
-        title = self.list_title or str(self.opts.verbose_name_plural)
+        title = self.list_title or self.plural_noun
         extra = {"title": title[:1].upper() + title[1:], **(extra_context or {})}
         return super().changelist_view(request, extra)
 
@@ -155,7 +198,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
         extra_context: dict[str, Any] | None,
     ) -> HttpResponse:
         row = self.get_object(request, object_id) if object_id else None
-        title = str(row) if row is not None else f"New {self.opts.verbose_name}"
+        title = str(row) if row is not None else f"New {self.noun}"
         extra = {"title": title, "subtitle": None, **(extra_context or {})}
         # Django's own transaction around this view is left out on purpose; see the module.
         return super()._changeform_view(  # type: ignore[misc,no-any-return]

@@ -58,6 +58,7 @@ def _choice_field(names: list[str], help_text: str) -> forms.ChoiceField:
 
 @admin.register(ReplicationGrant)
 class ReplicationGrantAdmin(ServiceModelAdmin):
+    nouns = ("grant", "grants")
     list_title = "grants"
     form = ReplicationGrantForm
     delete_confirmation_template = "replication/revoke_grant.html"

@@ -8,6 +8,9 @@ from rs3gw.common.web.pages import registered
 # They answer a script, not a person.
 FRAGMENTS = {"week"}
 
+# The product registers pages and their search only at the first request.
+admin.autodiscover()
+
 
 def lists():
     return {

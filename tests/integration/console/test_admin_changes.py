@@ -102,7 +102,7 @@ def test_empty_bucket_is_deleted_through_its_service(console, bucket):
     answer = console.post(url, {"post": "yes"}, follow=True)
 
     assert "on every node of us-east-1" in asked
-    assert "deleted successfully" in answer.content.decode()
+    assert "Deleted the bucket photos." in answer.content.decode()
     bucket.refresh_from_db()
     assert bucket.state == BucketState.DELETED
     assert ReplicationEventRecord.objects.filter(kind="delete_bucket").exists()

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from django.contrib.auth.models import User
 
 from replication.log.writes import bucket_writes
 from rs3gw.common.web.search import search
@@ -72,7 +73,8 @@ def test_bucket_comes_before_pages_that_only_have_its_name_as_keyword(node):
 
 @pytest.mark.parametrize("role", [Role.VIEWER, Role.OPERATOR])
 def test_search_offers_only_pages_that_the_person_may_open(client, operator, region, role):
-    person = people.make_person(username="vera", role=role)
+    people.make_person(username="vera", role=role)
+    person = User.objects.get(username="vera")
     client.force_login(person)
     offered = urls_found_by_labels(person.has_perm)
 

@@ -161,6 +161,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
 
 @admin.register(ReplicationRegion)
 class ReplicationRegionAdmin(ServiceModelAdmin):
+    nouns = ("region", "regions")
     list_title = "regions"
     form = RegionForm
     delete_confirmation_template = "replication/remove_region.html"

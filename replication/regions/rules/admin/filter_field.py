@@ -17,6 +17,7 @@ from django.utils.safestring import SafeString
 from replication.core.filters import ReplicationFilter
 from replication.regions.rules.core.filter_conditions import (
     SUBJECT_LABELS,
+    SUBJECT_VERBS,
     BadCondition,
     Condition,
     Conditions,
@@ -78,7 +79,8 @@ def editors_context(value: Any) -> dict[str, Any]:
         "text": text,
         "is_listed": listed is not None and not isinstance(value, str),
         "is_readable": listed is not None,
-        "subjects": list(SUBJECT_LABELS.items()),
+        "known_subjects": list(SUBJECT_LABELS),
+        "subjects": [(one, label, *SUBJECT_VERBS[one]) for one, label in SUBJECT_LABELS.items()],
     }
 
 

@@ -79,7 +79,8 @@ class RulePreviewMixin(AdminMixin):
             rule = stored.to_rule()
         else:
             data = request.POST.copy()
-            data["name"] = data.get("name") or NEW_NAME
+            if not data.get("bucket") or not data.get("region"):
+                return {"is_blank": True}
             # The preview lists the copies that would no longer match; it needs no decision.
             data["left"] = data.get("left") or OnDeselect.KEEP.value
             form = self.get_form(request, stored, change=stored is not None)(data, instance=stored)
@@ -94,7 +95,11 @@ class RulePreviewMixin(AdminMixin):
             seconds_max=SECONDS_MAX,
         )
         not_in_s3 = draft.calls.s3.unsaid
-        return {"draft": draft, "not_in_s3": [label_of(name) for name in not_in_s3]}
+        return {
+            "draft": draft,
+            "is_new": stored is None,
+            "not_in_s3": [label_of(name) for name in not_in_s3],
+        }
 
 
 def _label(form: Any, name: str) -> str:

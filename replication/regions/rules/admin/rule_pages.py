@@ -1,12 +1,9 @@
 """The admin pages of bucket rules, which copy to remote regions."""
 
-import math
 from functools import partial
 from typing import Any
 
-from django import forms
 from django.contrib import admin, messages
-from django.contrib.admin.widgets import RelatedFieldWidgetWrapper
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
@@ -17,31 +14,27 @@ from django.views.decorators.http import require_POST
 
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
-from replication.core.rules import OPTION_NAMES, OnDeselect
+from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.jobs.admin import apply_to_selected
-from replication.log.admin.schedule_field import ScheduleField
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
-from replication.regions.rules import rule_preview, rule_writes
-from replication.regions.rules.admin.filter_field import FilterField
+from replication.regions.rules import rule_writes
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
+from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
 from replication.regions.rules.core.rule_wording import describe_filter
 from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
-from rs3gw.common.web.form_fields import DurationField, JsonField, RateField
 from rs3gw.common.web.pages import redirect_back
 from rs3gw.common.web.undo import Undo, show_success
-from rs3gw.storage import selectors
 
 _NAME = "replication_bucketreplicationconfig"
 COLUMNS = ["name", "route", "objects", "status", "pause_button", "lag", "problem"]
-BANDWIDTH_FIELDS = ["priority_class", "bandwidth_bytes_per_second", "schedule"]
 BUCKET_BADGES = {
     BucketStatus.NOT_CREATED: "No bucket yet",
     BucketStatus.DELETED: "Bucket deleted",
@@ -152,92 +145,6 @@ class RuleListMixin(AdminMixin):
         return redirect_back(request, f"admin:{_NAME}_changelist")
 
 
-class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
-    """A rule: the objects of a bucket go to a region."""
-
-    bucket = forms.ChoiceField(help_text="The rule copies objects from this bucket.")
-    filter = FilterField(required=False)
-    bandwidth_bytes_per_second = RateField(
-        label="Bandwidth limit", help_text="Such as 10 MB/s or 100 Mbit/s."
-    )
-    schedule = ScheduleField()
-    rpo_seconds = DurationField(
-        label="RPO target", help_text="How long a change may wait, such as 15 min; 0 for no target."
-    )
-    copies_existing = forms.BooleanField(
-        required=False,
-        initial=True,
-        label="Copy existing objects too",
-        help_text=(
-            "A job also copies the objects that the bucket has now. Otherwise only new objects "
-            "are copied."
-        ),
-    )
-
-    left = forms.ChoiceField(
-        choices=[
-            ("", "ask me if there are any"),
-            (OnDeselect.KEEP, "stay as they are there"),
-            (OnDeselect.REMOVE, "are removed there, by a job"),
-        ],
-        required=False,
-        label="Copies that no longer match",
-        help_text="When the rule matches fewer objects than before.",
-    )
-
-    class Meta:
-        model = BucketReplicationConfig
-        fields = ["name", "bucket", "region", *OPTION_NAMES]
-        field_classes = {"transforms": JsonField}
-        widgets = {"transforms": forms.Textarea(attrs={"rows": 3, "spellcheck": "false"})}
-        help_texts = {
-            "transforms": 'Such as [{"kind": "recompress", "encoding": "zstd"}]; [] for none.',
-        }
-
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self.initial.setdefault("copies_existing", not self.instance.since_hlc)
-        # A read-only user gets a form without fields.
-        for name in OPTION_NAMES & self.fields.keys():
-            self.fields[name].required = False
-        if "bucket" in self.fields:
-            names = [bucket.name for bucket in selectors.list_buckets()]
-            if self.instance.bucket and self.instance.bucket not in names:
-                names.append(self.instance.bucket)
-            choices = [("", "Choose a bucket"), *((name, name) for name in names)]
-            self.fields["bucket"].choices = choices  # type: ignore[attr-defined]
-
-    def clean_transforms(self) -> list[object]:
-        transforms = self.cleaned_data["transforms"] or []
-        if not isinstance(transforms, list):
-            raise forms.ValidationError("Write a list of transforms; [] for none.")
-        return transforms
-
-    def clean_rpo_seconds(self) -> int:
-        return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
-
-    def clean(self) -> dict[str, Any]:
-        """Fill empty options with their defaults."""
-        cleaned: dict[str, Any] = super().clean() or self.cleaned_data
-        empty = BucketReplicationConfig()
-        for name in OPTION_NAMES:
-            if cleaned.get(name) in (None, ""):
-                cleaned[name] = getattr(empty, name)
-        if self.instance.pk and not self.errors and not cleaned["left"]:
-            self._require_choice_for_copies(cleaned)
-        return cleaned
-
-    def _require_choice_for_copies(self, cleaned: dict[str, Any]) -> None:
-        """Require a choice for copies that the edited rule no longer matches, if there are any."""
-        options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
-        wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
-        unmatched = rule_preview.copies_no_longer_selected(wanted)
-        if unmatched.is_any:
-            example = f", such as {unmatched.sample[0]}" if unmatched.sample else ""
-            why = f"{unmatched} would no longer match{example}. Choose what happens to the copies."
-            self.add_error("left", why)
-
-
 def _start_comparison(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
     if missing := describe(rule_writes.bucket_status(rule), rule.bucket, rule.owner):
         raise ControlError(f"{missing} There is nothing to compare.")
@@ -252,20 +159,8 @@ class BucketReplicationConfigAdmin(
     RulePreviewMixin, RuleHistoryMixin, RuleListMixin, ServiceModelAdmin
 ):
     form = RuleForm
-    fieldsets = [
-        (None, {"fields": ["name", "bucket", "region", "destination_bucket", "is_enabled"]}),
-        (
-            "Which objects",
-            {"fields": ["copies_existing", "filter", "left", "priority", "on_exit", "forwards"]},
-        ),
-        ("Which changes", {"fields": ["delete_markers", "version_deletes", "replica_changes"]}),
-        ("Transforms", {"fields": ["storage_class", "transforms"]}),
-        (
-            "Compression and encryption",
-            {"fields": ["compression", "compression_level", "encryption"]},
-        ),
-        ("How fast", {"fields": ["is_paused", *BANDWIDTH_FIELDS, "rpo_seconds", "read_through"]}),
-    ]
+    nouns = ("rule", "rules")
+    fieldsets = FIELDSETS
     list_filter = ["is_enabled", "is_paused", "region"]
     list_select_related = ["region"]
     actions = ["pause", "resume", "compare", "repair", "lift_limit"]
@@ -286,14 +181,6 @@ class BucketReplicationConfigAdmin(
             )
         messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
 
-    def formfield_for_dbfield(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
-        # No "add" popup: it could not show the new region's pairing key.
-        field = super().formfield_for_dbfield(db_field, request, **kwargs)
-        widget = getattr(field, "widget", None)
-        if field is not None and isinstance(widget, RelatedFieldWidgetWrapper):
-            field.widget = widget.widget
-        return field
-
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
         return ["name", "home", "missing_bucket"] if obj else []
 
@@ -305,7 +192,10 @@ class BucketReplicationConfigAdmin(
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Show the home region of a shared rule, and the status of a missing bucket."""
         if obj is None:
-            return self.fieldsets
+            return [
+                (title, {**group, "fields": [name for name in group["fields"] if name != "left"]})
+                for title, group in self.fieldsets
+            ]
         first, *others = self.fieldsets
         has_bucket = rule_writes.bucket_status(obj) is BucketStatus.PRESENT
         before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []

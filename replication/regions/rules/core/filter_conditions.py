@@ -24,12 +24,19 @@ class Subject(StrEnum):
 
 
 SUBJECT_LABELS = {
-    Subject.KEY: "Key starts with",
+    Subject.KEY: "Key",
     Subject.TAG: "Tag",
     Subject.METADATA: "Metadata",
     Subject.TYPE: "Type",
-    Subject.SIZE_MIN: "Size at least",
-    Subject.SIZE_MAX: "Size at most",
+    Subject.SIZE_MIN: "Size (min.)",
+    Subject.SIZE_MAX: "Size (max.)",
+}
+# How a line joins its property and its value: as it is, and negated.
+SUBJECT_VERBS = {
+    **dict.fromkeys(Subject, ("is", "is not")),
+    Subject.KEY: ("starts with", "does not start with"),
+    Subject.SIZE_MIN: ("is at least", "is less than"),
+    Subject.SIZE_MAX: ("is at most", "is more than"),
 }
 
 

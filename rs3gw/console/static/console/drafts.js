@@ -29,6 +29,8 @@ window.addEventListener("load", () => {
       const index = draft.values.findIndex(([name, value]) => name === field.name && (!isBox(field) || value === field.value));
       if (index < 0) continue;
       const [[, value, checked]] = draft.values.splice(index, 1);
+      const isChanged = isBox(field) ? field.checked !== checked : field.value !== value;
+      if (isChanged) field.closest("details")?.setAttribute("open", "");
       Object.assign(field, isBox(field) ? { checked } : { value });
       field.dispatchEvent(new Event("input", { bubbles: true }));
     }

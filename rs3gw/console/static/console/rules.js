@@ -19,6 +19,19 @@ document.addEventListener("DOMContentLoaded", () => {
     if (event.detail.target.id.endsWith("-lines")) arrange();
   });
 
+  document.addEventListener("htmx:afterSwap", () => {
+    const [field, suggested] = ["#id_name", "[data-rule-name]"].map((one) => document.querySelector(one));
+    if (field && !field.value) field.placeholder = suggested?.textContent ?? "";
+  });
+
+  // The verbs belong to the property: "Key starts with", but "Tag is".
+  document.addEventListener("input", (event) => {
+    if (!event.target.matches(".line select:first-child")) return;
+    const { yes, no } = event.target.selectedOptions[0].dataset;
+    const [first, second] = event.target.nextElementSibling.options;
+    [first.text, second.text] = [yes, no];
+  });
+
   document.addEventListener("click", (event) => {
     const add = event.target.closest("[data-add-line]");
     const drop = event.target.closest("[data-drop-line]");

@@ -95,7 +95,7 @@ def test_rule_is_previewed_while_editing(console, rule, put_object, bucket):
     assert "a/&lt;b&gt;&amp;1" in page
     assert "{&quot;prefix&quot;: &quot;a/&quot;" in page
     whole = console.post(url_of("preview"), {"bucket": "photos"}).content.decode()
-    assert "Destination region" in whole
+    assert "Choose a bucket and a destination" in whole
     assert "</html>" in whole
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "logs/"}
     viewer = get_user_model().objects.create_user("vera", password="x", is_staff=True)
@@ -200,7 +200,7 @@ def test_conditions_are_shown_again_as_they_were_typed(console, rule):
     typed = {**LINES, "filter-subject": ["colour", "tag", "key"]}
     page = console.post(url_of("change", rule.pk), form_of(rule, **typed)).content.decode()
     assert "There is no condition on &#x27;colour&#x27;." in page
-    assert '<option value="tag" selected>' in page
+    assert '<option value="tag" data-yes="is" data-no="is not" selected>' in page
     assert '<option value="not" selected>' in page
     assert 'value="tier=bulk"' in page
     as_json = form_of(rule, filter='{"prefix": "b/"}')
