@@ -95,9 +95,7 @@ def test_first_day_walkthrough_with_two_regions(world, admin):
     admin.locator(".messagelist .success").wait_for()
 
     admin.goto("/admin/replication/bucketreplicationconfig/add/")
-    for group in ("Names", "Which objects"):
-        admin.locator("summary", has_text=group).click()
-    admin.fill("#id_name", "photos-to-dublin")
+    admin.locator("summary", has_text="Which objects").click()
     admin.select_option("#id_bucket", "photos")
     admin.select_option("#id_region", label="eu-west-1")
     admin.locator(".lines input").first.fill("important/")
@@ -111,7 +109,7 @@ def test_first_day_walkthrough_with_two_regions(world, admin):
     wait_until(lambda: read(there, "important/report.txt"), SECONDS, "the object arrives")
     admin.goto("/admin/trace/?bucket=photos&key=scratch%2Fnotes.txt")
     admin.locator(".places").wait_for()
-    assert "photos-to-dublin" in admin.locator("main").inner_text()
+    assert "photos-to-eu-west-1" in admin.locator("main").inner_text()
     assert read(there, "scratch/notes.txt") is None
 
     # Both regions write the same key while they cannot hear each other.
