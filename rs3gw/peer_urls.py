@@ -7,7 +7,7 @@ from rs3gw.monitoring import task_list
 from rs3gw.notifications import queue_sync
 from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.tiers import members
-from rs3gw.usage import daily_usage
+from rs3gw.usage import daily_usage, member_figures
 
 urlpatterns = [
     path("_cluster/", include("cluster.peer.urls")),
@@ -24,6 +24,12 @@ urlpatterns = [
     ),
     path(
         "_cluster/",
-        include(routes(daily_usage.handle_usage_request, task_list.handle_tasks_request)),
+        include(
+            routes(
+                daily_usage.handle_usage_request,
+                member_figures.handle_figures_request,
+                task_list.handle_tasks_request,
+            )
+        ),
     ),
 ]

@@ -17,6 +17,7 @@ from replication.log.admin.backpressure import BackpressureAdmin, BackpressureFo
 from replication.log.errors import WriteIndeterminate
 from replication.log.status.selectors import regions_by_bucket
 from replication.log.writes import bucket_writes
+from replication.regions import bucket_copies
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, state_badge
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
@@ -85,11 +86,19 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     action_form = BackpressureForm
     actions = ["set_backpressure"]
     list_display = ["name", "status", "owner", "region", "created_at", "contents"]
+    list_select_related = ["usage"]
     list_filter = [BucketStateFilter]
     search_fields = ["name", "owner"]
     search_help_text = "Search by name or owner"
     fields = ["name", "owner"]
     readonly_fields = ["owner", "status", "region", "created_at", "incarnation"]
+
+    def get_changelist_instance(self, request: HttpRequest) -> Any:
+        changelist = super().get_changelist_instance(request)
+        lookup = bucket_copies.CopyLookup()
+        for bucket in changelist.result_list:
+            bucket.copy_status = lookup.status_of(bucket)
+        return changelist
 
     @admin.display(description="State", ordering="state")
     def status(self, bucket: Bucket) -> SafeString:
@@ -97,6 +106,8 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
             # Another node had not received the delete yet, or another region's rule still sends to
             # the bucket.
             return badge("Written to after it was deleted", "warn")
+        if copy := getattr(bucket, "copy_status", None):
+            return badge(copy.label, "warn" if copy.is_one_way else "off")
         return state_badge(bucket, "state", TONES)
 
     @admin.display(description="See also")

@@ -1,5 +1,6 @@
 """`/api/buckets`: buckets, their quotas and their objects."""
 
+from functools import cached_property
 from typing import Any
 
 from django.conf import settings
@@ -10,10 +11,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.log.writes import bucket_writes
+from replication.regions import bucket_copies
 from replication.repair import read_repair
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
-from rs3gw.storage import listing, selectors
+from rs3gw.storage import listing, local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.quota_fields import QuotaSerializer, pop_quota
@@ -33,12 +35,32 @@ class UsageSerializer(Serializer):
     measured_at = serializers.DateTimeField()
 
 
+class CopyStatusSerializer(Serializer):
+    """The role of a bucket that is a copy of another region's."""
+
+    description = serializers.CharField(
+        source="label", help_text='Such as "read-only copy of us-east-1".'
+    )
+    source_region = serializers.CharField(
+        source="source", help_text="The region to which clients should write."
+    )
+    is_read_only = serializers.BooleanField(help_text="Whether this region refuses its writes.")
+    sends_writes_back = serializers.BooleanField(
+        help_text="Whether it accepts writes, and they are copied to the source."
+    )
+    unreturned_write_count = serializers.IntegerField(
+        source="unreturned_writes",
+        help_text="Versions that were written here, and that no rule sends to the source.",
+    )
+
+
 class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
     """A bucket."""
 
     name = serializers.CharField(max_length=63)
     owner = serializers.CharField(max_length=64, default="root")
     usage = serializers.SerializerMethodField(help_text="null until the first count.")
+    copy = serializers.SerializerMethodField(help_text="null if the bucket is no copy.")
 
     class Meta:
         model = Bucket
@@ -53,6 +75,7 @@ class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
             "quota_bytes",
             "quota_objects",
             "usage",
+            "copy",
         ]
         read_only_fields = ["region", "state", "versioning", "incarnation", "created_at"]
         # The service decides about names that are taken, with S3's own error.
@@ -63,6 +86,15 @@ class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
         """Return how much the bucket holds."""
         usage = selectors.usage_of(bucket)
         return None if usage is None else UsageSerializer(usage).data
+
+    @extend_schema_field(CopyStatusSerializer(allow_null=True))
+    def get_copy(self, bucket: Bucket) -> dict[str, Any] | None:
+        status = self._copies.status_of(bucket)
+        return None if status is None else CopyStatusSerializer(status).data
+
+    @cached_property
+    def _copies(self) -> bucket_copies.CopyLookup:
+        return bucket_copies.CopyLookup()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         """Refuse fields that a new bucket would not get, instead of ignoring them."""
@@ -113,6 +145,30 @@ class ListingQuerySerializer(Serializer):
     limit = serializers.IntegerField(default=OBJECTS_MAX, min_value=1, max_value=OBJECTS_MAX)
 
 
+class UnreturnedKeySerializer(Serializer):
+    """The versions of one key that exist only at a copy."""
+
+    key = serializers.CharField()
+    version_count = serializers.IntegerField(help_text="Includes delete markers.")
+    delete_marker_count = serializers.IntegerField()
+    size_bytes = serializers.IntegerField()
+    written_at = serializers.DateTimeField()
+
+
+class UnreturnedPageSerializer(Serializer):
+    """A page of keys. In a large bucket it may be empty although more follow."""
+
+    keys = UnreturnedKeySerializer(many=True)
+    next_start = serializers.CharField(help_text='`start` of the next page; "" after the last.')
+
+
+class UnreturnedQuerySerializer(Serializer):
+    """Which page to list."""
+
+    start = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
+    limit = serializers.IntegerField(default=OBJECTS_MAX, min_value=1, max_value=OBJECTS_MAX)
+
+
 class BucketViewSet(
     mixins.ListModelMixin,
     mixins.RetrieveModelMixin,
@@ -146,6 +202,17 @@ class BucketViewSet(
         if quota is not None:
             bucket_writes.save_quota(bucket=bucket, quota=quota, author=request.user.get_username())
         return self.get_object()
+
+    @extend_schema(parameters=[UnreturnedQuerySerializer], responses=UnreturnedPageSerializer)
+    @action(detail=True, filter_backends=[], url_path="unreturned-writes")
+    def unreturned_writes(self, request: Request, name: str) -> Response:
+        """List the writes that exist only at this copy."""
+        query = UnreturnedQuerySerializer(data=request.query_params)
+        query.is_valid(raise_exception=True)
+        bucket, page = self.get_object(), local_writes.LocalKeyPage([], "")
+        if (status := bucket_copies.status_of(bucket)) and status.unreturned_writes:
+            page = local_writes.list_local_keys(bucket, **query.validated_data)
+        return Response(UnreturnedPageSerializer(page).data)
 
     def perform_destroy(self, instance: Bucket) -> None:
         bucket_writes.delete_bucket(bucket=instance)

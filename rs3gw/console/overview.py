@@ -45,12 +45,25 @@ from rs3gw.console.core.headline_and_findings import (
 )
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risk_findings, unconfirmed_node_finding
+from rs3gw.console.storage_tiles import silent_nodes_text, storage_tiles
 from rs3gw.console.task_findings import task_findings
 from rs3gw.console.tiles import overview_tiles
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
+from rs3gw.usage.region_figures import storage_figures
 
-LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
+LIVE_PARTS = (
+    "pause",
+    "verdict",
+    "steps",
+    "storage",
+    "tiles",
+    "needs",
+    "map",
+    "lag",
+    "work",
+    "links",
+)
 # How far back the chart of lag may look.
 CHART_PERIODS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
 HOUR_SECONDS = 3600
@@ -96,12 +109,15 @@ def overview_page(request: HttpRequest) -> HttpResponse:
     lag, lag_empty = _lag_chart_or_reason(
         last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
+    storage = storage_figures()
     context = {
         "title": "Overview",
         "is_sending": any(region.is_enabled for region in regions),
         "paused": [region.name for region in regions if region.pause],
         "verdict": headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
+        "storage_tiles": storage_tiles(storage),
+        "storage_silent": silent_nodes_text(storage),
         "tiles": overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],
         "needs_left_out": max(0, len(problems) - problems_shown),

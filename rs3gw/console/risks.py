@@ -19,6 +19,7 @@ from rs3gw.common import clock, confirmation
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button, open_list, resume_regions
 from rs3gw.console import nodes
+from rs3gw.console.copy_findings import copy_findings
 from rs3gw.console.core.headline_and_findings import Finding, format_change_count
 from rs3gw.console.work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -39,6 +40,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_disk_and_quota_findings(),
         *_certificate_findings(),
         *_quorum_findings(),
+        *copy_findings(),
         *stuck,
     ]
 

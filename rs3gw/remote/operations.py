@@ -97,9 +97,15 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "buckets", "GET", "/api/buckets/", "List buckets.",
-        columns="name owner versioning usage.object_count usage.size_bytes created_at",
+        columns="name owner versioning usage.object_count usage.size_bytes created_at "
+        "copy.description",
     ),
     Operation("buckets show", "GET", "/api/buckets/{name}/", "Show a bucket."),
+    Operation(
+        "buckets unreturned-writes", "GET", "/api/buckets/{name}/unreturned-writes/",
+        "List the writes that exist only at this copy.",
+        takes="start",
+    ),
     Operation("buckets create", "POST", "/api/buckets/", "Make a bucket.", needs="name"),
     Operation("buckets delete", "DELETE", "/api/buckets/{name}/", "Delete an empty bucket."),
     Operation(

@@ -32,7 +32,7 @@ from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
-from rs3gw.usage import spool
+from rs3gw.usage import request_rates, spool
 
 logger = logging.getLogger(__name__)
 PREFIX_BYTES_MAX = 900
@@ -47,6 +47,7 @@ def record_request(
     """Count a completed request in the metrics, and as usage if it got as far as its bucket."""
     _requests(operation, response.status_code).inc()
     _seconds(operation).observe(seconds)
+    request_rates.count(response.status_code)
     bucket = vars(request).get("bucket")
     if request.accesses:
         spool.buffer_log_lines(

@@ -36,6 +36,7 @@ from rs3gw.s3.response import S3Response, add_headers
 from rs3gw.s3.sts import endpoint_actions
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
+from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
 UNKNOWN = "Unknown"
@@ -97,6 +98,7 @@ def slow_down(request: HttpRequest) -> HttpResponse:
     response = _error_response(s3_request, S3Error("SlowDown", "Please reduce your request rate."))
     response["x-amz-request-id"] = s3_request.request_id
     response["x-amz-id-2"] = identity.load().node_id
+    request_rates.count(response.status_code)
     _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic())
     return response
 

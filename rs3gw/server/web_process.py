@@ -24,6 +24,7 @@ from rs3gw.server import app, first_buckets, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
+from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
 FINISH_SECONDS_MAX = 10.0
@@ -119,6 +120,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     catch_up.start()
     status_socket.serve()
     process_metrics.start_reporting(number)
+    request_rates.set_process_number(number)
     if number == 0:
         first_buckets.create_in_background()
     server.start(number)

@@ -18,10 +18,14 @@ def disk_full_error() -> OSError:
     return OSError(errno.ENOSPC, "the disk of this node is full")
 
 
+def reserve_bytes(total_bytes: int) -> float:
+    return min(RESERVE_BYTES, RESERVE_FRACTION * total_bytes)
+
+
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     """Return whether the disk has `reserves` times its reserve free."""
     disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_FRACTION * disk.total)
+    return disk.free + more_bytes >= reserves * reserve_bytes(disk.total)
 
 
 @process_state.resettable

@@ -97,6 +97,8 @@ class BucketUsage(models.Model):
 
     No index row up to `through_id` changes the count; 0 asks for a recount. The last count includes
     the rows up to `counted_to_id`, and the running one those up to `counting_to_id`.
+    `local_version_count` versions were written in this region. `source_region` is another region
+    whose writes the bucket had before any of those, or "".
     """
 
     bucket = models.OneToOneField(Bucket, on_delete=models.CASCADE, related_name="usage")
@@ -111,6 +113,9 @@ class BucketUsage(models.Model):
     through_id = models.BigIntegerField(default=0)
     counted_to_id = models.BigIntegerField(default=0, db_default=0)
     counting_to_id = models.BigIntegerField(default=0, db_default=0)
+    local_version_count = models.BigIntegerField(default=0, db_default=0)
+    source_region = models.TextField(blank=True, default="", db_default="")
+    counted_origins = models.JSONField(null=True, blank=True)
 
     def __str__(self) -> str:
         return f"{self.bucket_id}: {self.object_count} objects"

@@ -12,15 +12,18 @@ the parts of unfinished uploads that are on this node.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from datetime import timedelta
 
+from django.conf import settings
 from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import commit, uploads
 from rs3gw.storage.core.key_order import successor
+from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.core.quotas import Amount
+from rs3gw.storage.core.version_origins import Origins
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -39,14 +42,30 @@ _END_OF_STEP = (
 _IS_VERSION = "(is_latest OR version_id <> 'null')"
 _OBJECTS = "COUNT(CASE WHEN is_latest AND state = 'live' THEN 1 END)"
 _BYTES = "COALESCE(SUM(CASE WHEN state = 'live' THEN size_bytes END), 0)"
+# A stand-in has this region as its origin, but represents another region's write.
+_IS_LOCAL = f'origin_region = %s AND "placing" < {STAND_IN}'
+_IS_REMOTE = "origin_region NOT IN (%s, '')"
+_ORIGINS = (
+    f"COUNT(CASE WHEN {_IS_LOCAL} THEN 1 END), MIN(CASE WHEN {_IS_LOCAL} THEN hlc END), "
+    f"MIN(CASE WHEN {_IS_REMOTE} THEN hlc END), MIN(CASE WHEN {_IS_REMOTE} THEN origin_region END)"
+)
 _SUMS = (
-    f"SELECT {_OBJECTS}, COUNT(*), {_BYTES} FROM storage_objectversion "  # noqa: S608
+    f"SELECT {_OBJECTS}, COUNT(*), {_BYTES}, {_ORIGINS} FROM storage_objectversion "  # noqa: S608
     f"WHERE {_SHOWN} AND {_IS_VERSION} AND id <= %s {{upper}}"
 )
 # The plus keeps the planner from reading all rows of the bucket: there are few new ones.
 _NEWER = (
     f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion "  # noqa: S608
     f"WHERE id > %s AND +bucket_id = %s AND {_IS_VERSION}"
+)
+UNCOUNTED_ROWS_MAX = 2000
+_UNCOUNTED_LOCAL = (
+    "SELECT v.bucket_id, COUNT(*) FROM "  # noqa: S608
+    '(SELECT id, bucket_id, state, is_latest, version_id, origin_region, "placing" '
+    f"FROM storage_objectversion ORDER BY id DESC LIMIT {UNCOUNTED_ROWS_MAX}) v "
+    "LEFT JOIN storage_bucketusage u ON u.bucket_id = v.bucket_id "
+    f"WHERE v.id > COALESCE(u.counted_to_id, 0) AND state <> 'tombstone' AND {_IS_VERSION} "
+    f"AND {_IS_LOCAL} GROUP BY v.bucket_id"
 )
 
 
@@ -115,28 +134,40 @@ def _stale_buckets() -> list[Bucket]:
 def _count_step(usage: BucketUsage) -> bool:
     """Count the next rows of a bucket; return whether it was the last step."""
     start = usage.next_key
-    row = database.fetch_one(_END_OF_STEP, (usage.bucket_id, start, STEP_ROWS))
-    end = None if row is None else str(row[0])
-    if end == start:
-        # One key has more versions than a step has rows; this is the least key after it.
-        end = start + "\x01"
+    end = end_of_step(usage.bucket_id, start)
     upper = "" if end is None else "AND key < %s"
     bound = [] if end is None else [end]
-    objects, versions, size_bytes = _fetch_numbers(
-        _SUMS.format(upper=upper), usage.bucket_id, start, usage.counting_to_id, *bound
+    regions = [settings.RS3GW_REGION] * _ORIGINS.count("%s")
+    row = database.fetch_one(
+        _SUMS.format(upper=upper), (*regions, usage.bucket_id, start, usage.counting_to_id, *bound)
     )
-    usage.counted_objects += objects
-    usage.counted_versions += versions
-    usage.counted_bytes += size_bytes
+    assert row is not None
+    usage.counted_objects += row[0]
+    usage.counted_versions += row[1]
+    usage.counted_bytes += int(row[2])
+    origins = Origins(*row[3:])
+    if start:
+        origins = Origins(*usage.counted_origins or ()) + origins
     if end is None:
-        _finish(usage)
+        _finish(usage, origins)
     else:
-        usage.next_key = end
+        usage.next_key, usage.counted_origins = end, astuple(origins)
     commit.run(usage.save)
     return end is None
 
 
-def _finish(usage: BucketUsage) -> None:
+def end_of_step(bucket_id: int, start: str) -> str | None:
+    """Return the key that is about `STEP_ROWS` versions after `start`; None if there is none."""
+    row = database.fetch_one(_END_OF_STEP, (bucket_id, start, STEP_ROWS))
+    if row is None:
+        return None
+    # If one key has more versions than a step has rows, go on with the least key after it.
+    return start + "\x01" if row[0] == start else str(row[0])
+
+
+def _finish(usage: BucketUsage, origins: Origins) -> None:
+    usage.local_version_count, usage.source_region = origins.local_count, origins.source_region
+    usage.counted_origins = None
     usage.object_count, usage.counted_objects = usage.counted_objects, 0
     usage.version_count, usage.counted_versions = usage.counted_versions, 0
     usage.size_bytes, usage.counted_bytes = usage.counted_bytes, 0
@@ -162,6 +193,12 @@ def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
         newer = Amount(*_fetch_numbers(_NEWER, usage.counted_to_id, bucket_id))
         total += Amount(usage.object_count, usage.size_bytes) + newer
     return total
+
+
+def uncounted_local_versions() -> dict[int, int]:
+    """Return, by bucket id, how many of this region's latest writes are newer than the count."""
+    rows = database.fetch_all(_UNCOUNTED_LOCAL, (settings.RS3GW_REGION,))
+    return {int(bucket_id): int(count) for bucket_id, count in rows}
 
 
 def _recount(buckets: Sequence[int]) -> None:

@@ -314,7 +314,7 @@ def test_upload_over_quota_shows_error_and_can_be_retried(photos, open_page):
     browse(page)
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"12"} for name in "abcdefg"]
     page.set_input_files("#pick input", files)
-    page.get_by_text("7 need you").wait_for()
+    page.get_by_text("7 not uploaded").wait_for()
     assert "may hold 1 B" in page.locator("#uploads li").first.inner_text()
     shoot(page, "uploads-refused")
     page.complaints.clear()

@@ -48,7 +48,8 @@ def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
     """Return the response to an error, None for an unexpected one."""
     if isinstance(error, Rs3gwError):
         code = "conflict" if error.code == "ClusterConflict" else error.code
-        return Response({"code": code, "message": error.message}, status=status_of(error))
+        body = {"code": code, "message": error.message}
+        return Response(body, status=status_of(error), headers=getattr(error, "headers", None))
     response = exception_handler(error, dict(context))
     if response is None:
         return None

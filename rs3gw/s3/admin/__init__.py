@@ -5,6 +5,7 @@ from rs3gw.s3.admin import (  # noqa: F401
     access_check,
     browser,
     bucket_jobs,
+    copy_pages,
     deleting,
     grants,
     keys,

@@ -10,11 +10,13 @@ from django.views.decorators.http import require_POST, require_safe
 from replication.log.errors import WriteIndeterminate
 from replication.log.status import selectors as replication
 from replication.models import OPEN_STATES, CopyJob
+from replication.regions import bucket_copies
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.copy_pages import copy_context
 from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
@@ -38,11 +40,12 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
     rows = [(one, usage, regions.get(one.name)) for one, usage in every if find in one.name]
     shown = rows[:BUCKETS_SHOWN]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
+    copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
     context = {
         "title": "Buckets",
         "total": len(every),
         "find": find,
-        "buckets": [(*row, marks.get(row[0].name, "")) for row in shown],
+        "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
         "hidden_count": max(0, len(rows) - BUCKETS_SHOWN),
         "object_count": sum(usage.object_count for usage in counted),
         "size_bytes": sum(usage.size_bytes for usage in counted),
@@ -67,6 +70,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     context = {
         "title": crumbs[-1].name or "Folder without a name",
         "bucket": bucket,
+        **copy_context(request, bucket),
         "prefix_code": encode_key(prefix),
         "keeps_versions": bucket.versioning == "Enabled",
         "can_sign": can_sign(bucket),

@@ -16,6 +16,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.copy_pages import refuse_read_only
 from rs3gw.s3.admin.rows import breadcrumbs, encode_key, parent_folder
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
@@ -77,6 +78,8 @@ def show_job(request: HttpRequest) -> HttpResponse:
 def empty_bucket(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
     bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
+    if bucket.writes_held_for:
+        return refuse_read_only(request, bucket)
     deletes = "delete" in request.GET and not prefix
     if request.method == "POST" and not prefix and request.POST.get("name") != bucket.name:
         messages.error(request, f"Nothing was deleted. Type {bucket.name} to confirm.")
@@ -111,6 +114,8 @@ class RestoreForm(forms.Form):
 def restore_bucket(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
     bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
+    if bucket.writes_held_for:
+        return refuse_read_only(request, bucket)
     form = RestoreForm(request.POST or None)
     context = {"title": "Restore objects", "form": form, **folder_context(bucket, prefix)}
     if form.is_valid():
@@ -134,7 +139,10 @@ class MoveForm(forms.Form):
         label="Folder", required=False, strip=False, help_text="Such as 2026/may. Empty for none."
     )
     to_bucket = forms.ChoiceField(
-        label="Bucket", choices=lambda: [(b.name, b.name) for b in selectors.list_buckets()]
+        label="Bucket",
+        choices=lambda: [
+            (b.name, b.name) for b in selectors.list_buckets() if not b.writes_held_for
+        ],
     )
 
 
@@ -142,6 +150,8 @@ class MoveForm(forms.Form):
 def move_objects(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")
     chosen = requested_selection(request)
+    if chosen.bucket.writes_held_for:
+        return refuse_read_only(request, chosen.bucket)
     if not chosen.names:
         return redirect_with_error(request, chosen)
     name = chosen.names[0].rstrip("/")

@@ -11,6 +11,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin import bucket_jobs
 from rs3gw.s3.admin.addresses import admin_url, require_permission
+from rs3gw.s3.admin.copy_pages import refuse_read_only
 from rs3gw.s3.admin.rows import encode_key
 from rs3gw.s3.objects import admin_actions, moving
 from rs3gw.storage import selectors
@@ -27,6 +28,8 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")
     chosen, key = bucket_jobs.requested_selection(request), request.GET.get("key", "")
     bucket, version_id = chosen.bucket, (key and request.GET.get("version_id")) or None
+    if bucket.writes_held_for:
+        return refuse_read_only(request, bucket)
     keys = (
         [key] if key else [entry.key for entry in islice(chosen.entries(), INLINE_DELETES_MAX + 1)]
     )

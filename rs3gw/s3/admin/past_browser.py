@@ -16,6 +16,7 @@ from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
 from rs3gw.s3.admin.bucket_jobs import folder_context, redirect_to_job, requested_selection
+from rs3gw.s3.admin.copy_pages import copy_context, refuse_read_only
 from rs3gw.s3.admin.rows import (
     DELIMITER,
     ancestor_prefixes,
@@ -47,6 +48,7 @@ def show_history(request: HttpRequest) -> Any:
     form = MomentForm(request.GET if "at" in request.GET else None)
     context = {
         **folder_context(bucket, prefix),
+        **copy_context(request, bucket),
         "title": f"History of {bucket.name}",
         "form": form,
         "prefix_code": encode_key(prefix),
@@ -120,6 +122,8 @@ def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
         if "zip" in request.POST:
             return zip_response(chosen)
         require_permission(request, "storage.change_bucket")
+        if chosen.bucket.writes_held_for:
+            return refuse_read_only(request, chosen.bucket)
         if "confirmed" in request.POST:
             author, deletes = request.user.get_username(), "delete_newer" in request.POST
             job = restoring.start(chosen, delete_newer=deletes, author=author)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from replication.regions import bucket_copies
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.s3.accounts.access_keys import find_key
@@ -15,8 +16,11 @@ SCHEME = "s3://"
 
 @finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10)
 def search_buckets(text: str) -> Iterator[Hit]:
-    for bucket in selectors.search_buckets(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX):
-        yield Hit(title=bucket.name, url=admin_url("browse", bucket=bucket.name))
+    buckets = selectors.search_buckets(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX)
+    copies = bucket_copies.statuses_by_name(buckets)
+    for bucket in buckets:
+        note = copies[bucket.name].label if bucket.name in copies else ""
+        yield Hit(title=bucket.name, url=admin_url("browse", bucket=bucket.name), note=note)
 
 
 @finder("Objects", icon="object", right="storage.view_objectversion", rank=20)
@@ -28,10 +32,12 @@ def search_objects(text: str) -> Iterator[Hit]:
         return
     page = listing.list_keys(bucket=bucket, prefix=prefix, max_keys=HITS_MAX - 1)
     keys = [entry.key for entry in page.entries]
+    copy = bucket_copies.status_of(bucket)
     for key in keys:
         yield Hit(
             title=f"{name}/{key}",
             url=admin_url("object", bucket=name, key=key),
+            note=f"in a {copy.label}" if copy else "",
             more=("Trace", trace_url(name, key)),
         )
     if prefix not in keys:

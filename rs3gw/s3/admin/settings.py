@@ -18,6 +18,7 @@ from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.copy_pages import copy_context
 from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
@@ -59,6 +60,7 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "title": bucket.name,
         "bucket": bucket,
         "crumbs": breadcrumbs(bucket, ""),
+        **copy_context(request, bucket),
         "rows": rows,
         "quotas": quota_checks.usage_of(bucket),
         "is_public": is_bucket_public(bucket),

@@ -16,6 +16,7 @@ from rest_framework.views import APIView
 
 from replication.log import bodies as bodies_service
 from replication.log.body_holders import holder_ids
+from replication.log.errors import WritesHeld
 from replication.models import CopyJob
 from replication.regions.copying.api import CopyJobSerializer
 from rs3gw.common import typed_values
@@ -404,4 +405,8 @@ class PresignView(APIView):
         here = request.build_absolute_uri("/")[:-1]
         public = settings.RS3GW_PUBLIC_URL.rstrip("/")
         endpoint = here if data["is_for_this_address"] else public or here
-        return make_link(selectors.get_bucket(name), link_request, endpoint=endpoint)
+        bucket = selectors.get_bucket(name)
+        if bucket.writes_held_for and data["is_for_this_address"] and method in ("PUT", "POST"):
+            # A browser would send the whole body before it reads the refusal.
+            raise WritesHeld(bucket.writes_held_for)
+        return make_link(bucket, link_request, endpoint=endpoint)

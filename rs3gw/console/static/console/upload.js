@@ -12,6 +12,8 @@ document.addEventListener("DOMContentLoaded", () => {
   const SEND_TIMEOUT_MS = 30 * 60 * 1000;
   const ASK_TIMEOUT_MS = 30 * 1000;
   const LINK_SECONDS = 3600;
+  // Marks a 503 of a read-only copy, which a retry does not change.
+  const MAIN_REGION_HEADER = "x-rs3gw-main-site";
 
   const panel = document.getElementById("uploads");
   if (!panel) return;
@@ -31,10 +33,12 @@ document.addEventListener("DOMContentLoaded", () => {
     drawing = 0;
     const sum = (part) => jobs.reduce((total, job) => total + part(job), 0);
     const share = sum((job) => job.bar.value * (job.file.size + 1)) / sum((job) => job.file.size + 1);
+    // Bytes that were sent may still be refused.
+    const percent = Math.min(Math.floor(share * 100), jobs.every((job) => job.isDone) ? 100 : 99);
     const stuck = sum((job) => job.offered.length > 1);
     panel.querySelector("progress").value = share;
     panel.querySelector("h2").textContent =
-      words.total.replace("{done}", sum((job) => job.isDone)).replace("{count}", jobs.length).replace("{percent}", Math.floor(share * 100)) +
+      words.total.replace("{done}", sum((job) => job.isDone)).replace("{count}", jobs.length).replace("{percent}", percent) +
       (stuck ? words.need.replace("{count}", stuck) : "");
     for (const button of panel.querySelectorAll("[data-all]"))
       button.hidden = !jobs.some((job) => job.offered.includes(button.dataset.all));
@@ -47,7 +51,8 @@ document.addEventListener("DOMContentLoaded", () => {
       ...options,
     });
     const said = await answer.json();
-    if (!answer.ok) throw new Error(said.message);
+    const isFinal = answer.status < 500 || answer.headers.has(MAIN_REGION_HEADER);
+    if (!answer.ok) throw Object.assign(new Error(said.message), { isFinal });
     return said;
   }
 
@@ -69,7 +74,10 @@ document.addEventListener("DOMContentLoaded", () => {
     return new Promise((resolve, reject) => {
       if (job.isStopped) return reject(new Error(words.stopped));
       const request = new XMLHttpRequest();
-      const fail = (message, isFinal) => reject(Object.assign(new Error(message), { isFinal }));
+      const fail = (message, isFinal) => {
+        if (onSent && !isFinal) onSent(0);
+        reject(Object.assign(new Error(message), { isFinal }));
+      };
       request.open(method, path);
       request.timeout = SEND_TIMEOUT_MS;
       if (type) request.setRequestHeader("Content-Type", type);
@@ -77,8 +85,9 @@ document.addEventListener("DOMContentLoaded", () => {
       request.onload = () => {
         const isS3 = request.getResponseHeader("x-amz-request-id") !== null;
         const isGood = isS3 && request.status < 300 && !request.responseText.includes("<Error>");
+        const isFinal = request.status < 500 || request.getResponseHeader(MAIN_REGION_HEADER) !== null;
         if (isGood) resolve(request);
-        else fail(isS3 ? problemOf(request) : words.noAnswer, request.status < 500);
+        else fail(isS3 ? problemOf(request) : words.noAnswer, isFinal);
       };
       request.onerror = request.ontimeout = () => fail(words.lost, false);
       request.onabort = () => fail(words.stopped, true);
@@ -208,7 +217,7 @@ document.addEventListener("DOMContentLoaded", () => {
       drawing ||= setTimeout(drawTotal, 300);
     };
     job.show = (bytes) => {
-      bar.value = file.size ? bytes / file.size : 1;
+      bar.value = bytes / (file.size || 1);
       job.say(`${Math.floor(bar.value * 100)} %`);
     };
     job.offer = (...acts) => {

@@ -1,0 +1,1 @@
+"""Computations about space and its growth."""

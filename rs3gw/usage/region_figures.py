@@ -1,0 +1,182 @@
+"""Space, objects and request rates of the whole region, for the overview."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import lru_cache
+
+from django.conf import settings
+from django.db.models import Count, Q, Sum
+
+from cluster import selectors as cluster
+from cluster.core import placement
+from cluster.core.node import Liveness, NodeInfo
+from replication.log import body_holders
+from rs3gw.common import clock, identity
+from rs3gw.common.cache import Expiring
+from rs3gw.storage import disk_reserve, selectors
+from rs3gw.storage.models import Bucket
+from rs3gw.usage import member_figures
+from rs3gw.usage.core.capacity import NodeDisk, capacity_of, daily_growth, days_until_full
+from rs3gw.usage.member_figures import Answer, DiskFigures
+from rs3gw.usage.models import SIZES, UsageDay
+
+GROWTH_DAYS = 7
+TOTALS_FRESH_SECONDS = 5.0
+GROWTH_FRESH_SECONDS = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class SilentNode:
+    """A member that sends no figures; `age_seconds` is the age of its last ones, if any."""
+
+    node_id: str
+    age_seconds: float | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StorageFigures:
+    """Space, objects and requests of a region.
+
+    Attributes:
+        used_bytes: Size of all versions, each counted once.
+        free_bytes: Size of the new objects that fit; None if bodies are kept at an S3 endpoint.
+        copy_count: Nodes that keep each object.
+        growth_bytes_per_day: None until a whole day has been observed.
+        full_in_days: None unless the region grows.
+        errors_per_second: Responses with a status of 500 or more.
+        silent_nodes: Their requests are left out, and their disks count as last reported.
+    """
+
+    used_bytes: int
+    free_bytes: int | None
+    disk_free_bytes: int | None
+    disk_total_bytes: int | None
+    disk_count: int
+    copy_count: int
+    growth_bytes_per_day: int | None
+    full_in_days: float | None
+    object_count: int
+    version_count: int
+    bucket_count: int
+    uncounted_bucket_count: int
+    requests_per_second: float
+    errors_per_second: float
+    client_errors_per_second: float
+    node_count: int
+    silent_nodes: Sequence[SilentNode]
+
+
+def _read_totals() -> dict[str, int]:
+    return Bucket.objects.filter(state__in=selectors.SERVED_STATES).aggregate(
+        used_bytes=Sum("usage__size_bytes", default=0),
+        object_count=Sum("usage__object_count", default=0),
+        version_count=Sum("usage__version_count", default=0),
+        bucket_count=Count("pk"),
+        uncounted_bucket_count=Count("pk", filter=Q(usage__measured_at=None)),
+    )
+
+
+def _read_growth() -> float | None:
+    now = clock.utcnow()
+    days = now.date() - timedelta(GROWTH_DAYS + 1), now.date()
+    rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
+    return daily_growth(dict(rows.annotate(Sum("growth_bytes"))), now)
+
+
+_totals = Expiring(_read_totals, TOTALS_FRESH_SECONDS)
+_growth = Expiring(_read_growth, GROWTH_FRESH_SECONDS)
+
+
+def storage_figures() -> StorageFigures:
+    own_id, peers = identity.load().node_id, cluster.peers()
+    answers = {
+        **member_figures.latest_answers(peers),
+        own_id: Answer(member_figures.own_figures(), clock.monotonic()),
+    }
+    silent = [
+        SilentNode(peer.node_id, _age_seconds(peer, answers.get(peer.node_id)))
+        for peer in peers
+        if peer.liveness == Liveness.FAILED
+        or not (peer.node_id in answers and answers[peer.node_id].is_fresh)
+    ]
+    heard = {own_id, *(peer.node_id for peer in peers)} - {one.node_id for one in silent}
+    fresh = [answers[node_id].figures for node_id in heard]
+    shares = {own_id: 1.0}
+    if peers:
+        shares = _shares(body_holders.current_plan().members, settings.RS3GW_REPLICATION_FACTOR)
+    # Of nodes that share a disk, the first one counts: the one with the newest figures.
+    disks = {
+        node_id: disk
+        for node_id in sorted(heard, key=lambda node_id: answers[node_id].age_seconds)
+        if (disk := answers[node_id].figures["disk"])
+    }
+    for peer in peers:
+        if peer.node_id not in heard and (disk := _last_disk(peer, answers, disks)):
+            disks[peer.node_id] = disk
+    capacity = capacity_of(_node_disk(disk, shares.get(name, 0.0)) for name, disk in disks.items())
+    growth, free_bytes = _growth.get(), capacity.free_bytes if capacity else None
+    return StorageFigures(
+        **_totals.get(),
+        free_bytes=free_bytes,
+        disk_free_bytes=capacity.disk_free_bytes if capacity else None,
+        disk_total_bytes=capacity.disk_total_bytes if capacity else None,
+        disk_count=capacity.disk_count if capacity else 0,
+        copy_count=max(1, round(sum(shares.values()))),
+        growth_bytes_per_day=None if growth is None else round(growth),
+        full_in_days=days_until_full(free_bytes, growth),
+        requests_per_second=round(sum(one["requests_per_second"] for one in fresh), 1),
+        errors_per_second=round(sum(one["errors_per_second"] for one in fresh), 1),
+        client_errors_per_second=round(sum(one["client_errors_per_second"] for one in fresh), 1),
+        node_count=len(peers) + 1,
+        silent_nodes=silent,
+    )
+
+
+def _age_seconds(peer: NodeInfo, answer: Answer | None) -> float | None:
+    if answer is not None:
+        return round(answer.age_seconds, 1)
+    if peer.disk_total_bytes is None or peer.liveness == Liveness.ALIVE:
+        return None
+    return round(max(0.0, (clock.utcnow() - peer.last_seen).total_seconds()), 1)
+
+
+def _last_disk(
+    peer: NodeInfo, answers: Mapping[str, Answer], known: Mapping[str, DiskFigures]
+) -> DiskFigures | None:
+    """Return a silent member's disk from its last answer, or else from gossip."""
+    if peer.node_id in answers:
+        return answers[peer.node_id].figures["disk"]
+    if peer.disk_free_bytes is None or peer.disk_total_bytes is None:
+        return None
+    # Gossip does not identify disks. Take one of the same size on the same host for the same.
+    host = peer.address.rpartition(":")[0]
+    neighbours = [one.node_id for one in cluster.members() if one.address.startswith(f"{host}:")]
+    for disk in filter(None, map(known.get, neighbours)):
+        if disk["total_bytes"] == peer.disk_total_bytes:
+            return disk
+    return {
+        "id": peer.node_id,
+        "free_bytes": peer.disk_free_bytes,
+        "total_bytes": peer.disk_total_bytes,
+    }
+
+
+def _node_disk(disk: DiskFigures, share: float) -> NodeDisk:
+    return NodeDisk(
+        disk_id=disk["id"],
+        free_bytes=disk["free_bytes"],
+        total_bytes=disk["total_bytes"],
+        reserve_bytes=int(disk_reserve.reserve_bytes(disk["total_bytes"])),
+        share=share,
+    )
+
+
+@lru_cache(maxsize=2)
+def _shares(members: tuple[placement.Member, ...], replication_factor: int) -> dict[str, float]:
+    """Return the fraction of all objects of which each member keeps a copy."""
+    shards: Counter[str] = Counter()
+    for shard in range(placement.SHARDS):
+        shards.update(placement.holders(f"{shard:03x}", members, replication_factor))
+    return {node_id: count / placement.SHARDS for node_id, count in shards.items()}

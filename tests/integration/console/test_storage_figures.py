@@ -1,0 +1,129 @@
+"""The overview shows space, objects and request rates of the whole region."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, date, datetime, timedelta
+
+import pytest
+
+from cluster import selectors as cluster
+from cluster.models import Node
+from cluster.services import disk_space
+from rs3gw.common import clock
+from rs3gw.console.storage_tiles import forecast_text, silent_nodes_text
+from rs3gw.storage import usage
+from rs3gw.storage.disk_reserve import RESERVE_BYTES
+from rs3gw.usage import member_figures, request_rates
+from rs3gw.usage.core.capacity import daily_growth, days_until_full
+from rs3gw.usage.models import SIZES, UsageDay
+from rs3gw.usage.region_figures import storage_figures
+from tests.answers import members_answer
+from tests.integration.s3.in_process import client_of_views
+
+GIB = 2**30
+
+
+@pytest.fixture
+def seconds(monkeypatch):
+    """The monotonic clock, as a list with one number."""
+    now = [float(int(clock.monotonic()))]
+    monkeypatch.setattr(clock, "monotonic", lambda: now[0])
+    return now
+
+
+@pytest.fixture
+def other(node, settings, monkeypatch):
+    """The answer of a second member, which shares this node's disk with 100 GiB for objects."""
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_REPLICATION_FACTOR = True, 2
+    for name in (node.node_id, "other"):
+        Node.objects.create(
+            node_id=name,
+            region=settings.RS3GW_REGION,
+            address=f"127.0.0.1:{9 if name == 'other' else 7}",
+            state="active",
+            is_self=name == node.node_id,
+            is_member=True,
+            last_seen=clock.utcnow(),
+            state_changed_at=clock.utcnow(),
+        )
+    cluster.invalidate_cache()
+    monkeypatch.setattr(disk_space, "measure", lambda: (100 * GIB + RESERVE_BYTES, 500 * GIB))
+    answer = {**member_figures.own_figures(), "requests_per_second": 40.0}
+    members_answer(monkeypatch, lambda *_: json.dumps(answer).encode() if answer else None)
+    monkeypatch.setattr(member_figures, "FIRST_WAIT_SECONDS_MAX", 5)
+    return answer
+
+
+def test_shared_disk_counts_once_and_holds_both_copies(other):
+    figures = storage_figures()
+    assert (figures.free_bytes, figures.disk_total_bytes) == (50 * GIB, 500 * GIB)
+    assert (figures.copy_count, figures.requests_per_second) == (2, 40)
+    assert not figures.silent_nodes
+
+
+@pytest.mark.parametrize(("factor", "free_gib"), [(2, 10), (0, 10), (1, 20)])
+def test_fullest_disk_limits_free_space(other, settings, factor, free_gib):
+    settings.RS3GW_REPLICATION_FACTOR = factor
+    other["disk"] |= {"id": "another", "free_bytes": 10 * GIB + RESERVE_BYTES}
+    assert storage_figures().free_bytes == pytest.approx(free_gib * GIB, rel=0.05)
+
+
+def test_silent_member_is_named_with_age_of_its_figures(other, seconds, monkeypatch):
+    storage_figures()
+    other.clear()
+    seconds[0] += 40
+    figures = storage_figures()
+    assert "other (last 40 s ago)" in silent_nodes_text(figures)
+    assert (figures.requests_per_second, figures.free_bytes) == (0, 50 * GIB)
+
+
+def test_rates_cover_last_ten_seconds(node, seconds):
+    s3 = client_of_views()
+    for _ in range(7):
+        s3.list_buckets()
+    for status in (404, 503, 503):
+        request_rates.count(status)
+    seconds[0] += 1
+    assert request_rates.recent_rates() == request_rates.Rates(1.0, 0.1, 0.2)
+    seconds[0] += 15
+    request_rates.count(200)
+    seconds[0] += 1
+    assert request_rates.recent_rates() == request_rates.Rates(0.1, 0, 0)
+
+
+def test_overview_shows_objects_and_forecast(bucket, put_object, console, monkeypatch):
+    monkeypatch.setattr(disk_space, "measure", lambda: (100 * GIB + RESERVE_BYTES, 500 * GIB))
+    put_object(bucket, "a")
+    usage.measure(seconds_max=60)
+    now = clock.utcnow()
+    today = (now - now.replace(hour=0, minute=0, second=0)) / timedelta(days=1)
+    for age, growth in enumerate([today * 5, 5, 5, 900]):
+        day = now.date() - timedelta(age)
+        UsageDay.objects.create(day=day, source=SIZES, bucket="photos", growth_bytes=growth * GIB)
+    page = console.get("/admin/").text
+    assert "in 1 bucket<" in page
+    assert "full in about 20 days" in page
+
+
+@pytest.mark.parametrize(
+    ("growth_by_day", "text"),
+    [
+        ({}, "too new for a forecast"),
+        ({9: 900, 10: 900}, "too new for a forecast"),
+        ({8: 900, 9: 0, 10: 0}, "not growing"),
+        ({8: 0, 9: -30}, "shrinking by 20 B a day"),
+        ({8: 0, 9: 2}, "enough for more than 2 years"),
+        ({8: 0, 9: 1500}, "full in about 1 day"),
+        ({8: 0, 9: 9000}, "full within a day"),
+    ],
+)
+def test_forecast_text(node, growth_by_day, text):
+    days = {date(2026, 5, day): growth for day, growth in growth_by_day.items()}
+    growth = daily_growth(days, datetime(2026, 5, 10, 12, tzinfo=UTC))
+    figures = replace(
+        storage_figures(),
+        free_bytes=1000,
+        growth_bytes_per_day=growth,
+        full_in_days=days_until_full(1000, growth),
+    )
+    assert forecast_text(figures) == text
