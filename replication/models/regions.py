@@ -226,6 +226,7 @@ class SiteReport(models.Model):
 
     region = models.CharField(max_length=63, unique=True)
     buckets = models.JSONField(default=list)
+    summary = models.JSONField(null=True)
     heard_at = models.DateTimeField(null=True)
     error = models.TextField(blank=True, default="")
 

@@ -163,6 +163,32 @@ DRILL = Endpoint(
     timeout_seconds=10.0,
     scopes=_PAIRED,
 )
+
+
+class TakeOverRequest(TypedDict):
+    author: str
+
+
+class MirroredBucket(TypedDict):
+    bucket: str
+
+
+# The receiver exchanges reports with the sender twice before it answers.
+TAKE_OVER = Endpoint(
+    "POST",
+    "/_cluster/failover/take-over",
+    request=json_of(TakeOverRequest),
+    answer=JSON_OBJECT,
+    timeout_seconds=25.0,
+    scopes=_PAIRED,
+)
+MIRRORED_BUCKET = Endpoint(
+    "POST",
+    "/_cluster/failover/bucket",
+    request=json_of(MirroredBucket),
+    answer=JSON_OBJECT,
+    scopes=_PAIRED,
+)
 # The request is the name of the other region.
 NODE_REPORTS = Endpoint(
     "POST", "/_cluster/failover/node", request=text_of(), answer=json_of(BucketReports)

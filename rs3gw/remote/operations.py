@@ -166,11 +166,11 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
     Operation(
-        "failover", "GET", "/api/failover", "Show main sites, and what a fail-over would lose.",
+        "failover", "GET", "/api/failover", "Show main regions, and what a fail-over would lose.",
         takes="other_region buckets",
     ),
     Operation(
-        "failover promote", "POST", "/api/failover/promote", "Make this region the main site.",
+        "failover promote", "POST", "/api/failover/promote", "Make this region the main region.",
         needs="region",
         takes="other_region buckets hold_seconds",
         switches="force",
@@ -180,6 +180,7 @@ OPERATIONS: Sequence[Operation] = (
         for command, path, text in (
             ("failover cancel", "failover/cancel", "Cancel a planned fail-over."),
             ("failover compare", "failover/compare", "Look for keys that differ."),
+            ("failover hand-over", "failover/hand-over", "Ask the other region to take over."),
             ("failover release", "failover/release", "Let both regions take writes."),
             ("drill", "drills", "Start a fail-over drill."),
             ("drill stop", "drills/stop", "Stop the drill."),

@@ -1,4 +1,4 @@
-"""Make this region the main site, or show what that would lose."""
+"""Make this region the main region, or show what that would lose."""
 
 import argparse
 import sys
@@ -21,17 +21,24 @@ from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes, format_duration
 
-HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated since", "missing there")
+HEAD = (
+    "bucket",
+    "main region",
+    "missing here",
+    "writes at risk",
+    "estimated since",
+    "missing there",
+)
 
 
 class Command(ReportCommand):
     help = (
-        "Show the main site of each bucket and what a fail-over would lose, or start a fail-over."
+        "Show the main region of each bucket and what a fail-over would lose, or start a fail-over."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("action", nargs="?", choices=["promote", *operator_steps.STEPS])
-        parser.add_argument("region", nargs="?", help="the new main site: this node's region")
+        parser.add_argument("region", nargs="?", help="the new main region: this node's region")
         parser.add_argument(
             "--other-region",
             default="",
@@ -49,7 +56,7 @@ class Command(ReportCommand):
             "--hold-seconds",
             type=Number(SECONDS),
             default=HOLD_SECONDS,
-            help="longest time to hold writes",
+            help="longest time to refuse writes",
         )
         parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
         add_json_option(parser)
@@ -68,17 +75,16 @@ class Command(ReportCommand):
     def _promote(self, other: str, options: dict[str, Any]) -> None:
         region, buckets, force = options["region"], options["buckets"], options["force"]
         if not region:
-            raise CommandError("Name the new main site: rs3gw failover promote REGION")
+            raise CommandError("Name the new main region: rs3gw failover promote REGION")
         operator_steps.require_local_region(region)
         preview = takeover_plan.build_plan(other, buckets)
         self.progress(*_lines(preview))
-        shown = [
-            row.bucket for row in operator_steps.check_promotion(preview, buckets, force=force)
-        ]
+        rows = operator_steps.check_promotion(preview, buckets, force=force)
+        shown = buckets if preview.mirror else [row.bucket for row in rows]
         if not options["yes"]:
             if self.is_json or not sys.stdin.isatty():
                 raise CommandError("Cannot ask for confirmation. Add --yes.")
-            confirm(f"Make {region} the main site?")
+            confirm(f"Make {region} the main region?")
         ordered = operator_steps.promote(
             other, buckets=shown, force=force, hold_seconds=options["hold_seconds"], author=AUTHOR
         )
@@ -102,20 +108,32 @@ class Command(ReportCommand):
 def _lines(state: takeover_plan.FailoverPlan) -> Iterator[str]:
     rows = (
         (
-            row.bucket,
+            _label(state, row),
             row.main_site or "none",
             f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
-            format_duration(row.seconds_at_risk),
+            format_duration(row.seconds_at_risk) if row.seconds_at_risk else "none",
             "-" if state.is_reachable else f"{row.estimated_changes:,}",
             f"{row.unsent_changes:,}",
         )
-        for row in state.buckets
+        for row in state.units
     )
     yield from table(HEAD, rows)
-    for row in state.buckets:
-        notes = [row.status if row.decision else "", row.unfit, row.blocker, *row.notes]
+    for row in state.units:
+        notes = [
+            row.status if row.decision or row.is_mirrored else "",
+            row.unfit,
+            row.blocker,
+            *row.notes,
+        ]
         if row.conflicts:
             notes.append(f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts.")
         notes += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
-        yield from (f"{row.bucket}: {note}" for note in notes if note)
-    yield "\n".join(filter(None, [*state.notes, state.problem, state.loss]))
+        yield from (f"{_label(state, row)}: {note}" for note in notes if note)
+    yield "\n".join(filter(None, [*state.conflicts, *state.notes, state.problem, state.loss]))
+
+
+def _label(state: takeover_plan.FailoverPlan, row: takeover_plan.FailoverBucket) -> str:
+    if row is not state.mirror:
+        return row.bucket
+    count = len(state.buckets) - len(state.outside)
+    return f"mirror ({count:,} bucket{'' if count == 1 else 's'})"

@@ -1,1 +1,1 @@
-"""Making a region the main site of the buckets that it has in common with another, and drills."""
+"""Making a region the main region of the buckets that it has in common with another, and drills."""

@@ -48,7 +48,7 @@ class PromoteForm(forms.Form):
         required=False,
         label="Force the fail-over, and accept that writes may be missing",
         help_text=(
-            "Switches immediately. Missing writes are copied later if the old site returns with "
+            "Switches immediately. Missing writes are copied later if the old main region returns with "
             "its data."
         ),
     )
@@ -113,7 +113,7 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
     def save(*, hold_seconds: float, **options: Any) -> None:
         operator_steps.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
 
-    title = f"Make {settings.RS3GW_REGION} the main site"
+    title = f"Make {settings.RS3GW_REGION} the main region"
     context = {"title": title, "button": title, "plan": current}
     return _form_page(request, form, save, context, "replication/failover_promote.html")
 
@@ -123,7 +123,7 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
 def release(request: HttpRequest, region: str) -> HttpResponse:
     title = "Let both regions take writes"
     intro = (
-        "No region is the main site afterwards, and the rules that a fail-over switched off copy "
+        "No region is the main region afterwards, and the rules that a fail-over switched off copy "
         "again. If both regions change the same object, the bucket's conflict strategy decides."
     )
     form = forms.Form(request.POST if request.method == "POST" else None)

@@ -28,14 +28,23 @@ serializer_of(
     conflicts="Concurrent writes of a key since the last fail-over.",
     unfit="Why the bucket cannot fail over.",
     is_left_out="Whether it was deleted or has another owner; the others fail over without it.",
+    is_mirrored="Whether it is part of the mirror, which fails over as a whole.",
     blocker="Why only a forced fail-over is possible now.",
 )
-PlanSerializer = serializer_of(takeover_plan.FailoverPlan)
+PlanSerializer = serializer_of(
+    takeover_plan.FailoverPlan,
+    mirror="The totals and the main region of the mirror with that region, if there is one.",
+    absent_buckets="Buckets of the other region that this one would not have; at most 200 names.",
+    absent_count="The number of these buckets.",
+    buckets_without_remote_copy="Buckets of this region that the other one would not have.",
+    conflicts="Warnings that two regions are the main region of the same buckets.",
+    other_page_url="The fail-over page of the other region.",
+)
 DrillSerializer = serializer_of(
     drills.Drill,
     state="running, passed, failed or stopped.",
     rpo_seconds="Age of the oldest write that the other region lacked at the fail-over.",
-    rto_seconds="Time from the fail-over command until the first write in the new main site.",
+    rto_seconds="Time from the fail-over command until the first write in the new main region.",
     return_seconds="Time without writes during the planned switch back.",
 )
 
@@ -71,9 +80,9 @@ class DrillsQuerySerializer(Serializer):
 
 
 class PromotionSerializer(OtherRegionSerializer):
-    """The order to make a region the main site."""
+    """The order to make a region the main region."""
 
-    region = serializers.CharField(help_text="The new main site: the region of this node.")
+    region = serializers.CharField(help_text="The new main region: the region of this node.")
     buckets = NamesField(
         child=serializers.CharField(), required=False, allow_empty=False, help_text="Default: all."
     )
@@ -105,7 +114,7 @@ class PlanView(APIView):
 
     @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
-        """Show the main site of each bucket, and what a fail-over to this region would lose."""
+        """Show the main region of each bucket, and what a fail-over to this region would lose."""
         return takeover_plan.build_plan(data["other_region"], data["buckets"])
 
 
@@ -114,7 +123,7 @@ class PromoteView(APIView):
 
     @operation("failover_promote", body=PromotionSerializer, answer=PlanSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
-        """Make this region the main site."""
+        """Make this region the main region."""
         operator_steps.require_local_region(data.pop("region"))
         other = data.pop("other_region")
         operator_steps.promote(other, **data, author=request.user.get_username())
@@ -129,7 +138,9 @@ def _step_view(name: str) -> type[APIView]:
         __doc__ = operator_steps.STEPS[name].__doc__
         access = Access(change=f"replication.change_{model}")
 
-        @operation(f"failover_{name}", body=OtherRegionSerializer, answer=PlanSerializer)
+        @operation(
+            f"failover_{name.replace('-', '_')}", body=OtherRegionSerializer, answer=PlanSerializer
+        )
         def post(self, request: Request, data: Data) -> object:
             operator_steps.STEPS[name](data["other_region"], author=request.user.get_username())
             return takeover_plan.build_plan(data["other_region"], asks=False)

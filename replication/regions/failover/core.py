@@ -1,7 +1,7 @@
-"""Decides which of two regions is the main site of a bucket, and the next step of a fail-over.
+"""Decides which of two regions is the main region of a bucket, and the next step of a fail-over.
 
 Both regions keep the decision with the highest `rank`, so they agree once they have synchronised,
-in any order. The old site moves a planned fail-over up to `DRAINED`; from there on only the new
+in any order. The old main region moves a planned fail-over up to `DRAINED`; from there on only the new
 site may finish or cancel it. A forced one begins at `SWITCHED`.
 """
 
@@ -17,6 +17,8 @@ T = TypeVar("T")
 HOLD_SECONDS = 120
 HOLD_SECONDS_MAX = 3600
 COMPARE_SECONDS_MAX = 86_400
+# Reports name no more buckets of a kind than this; they count all.
+NAMES_MAX = 200
 
 
 class Phase(StrEnum):
@@ -32,14 +34,14 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """The decision that a region is, or will become, the main site of a bucket.
+    """The decision that a region is, or will become, the main region of a bucket.
 
     Attributes:
         main: That region; "" if both take writes again.
-        former: The main site before; "" for none.
+        former: The main region before; "" for none.
         at_ms: When it was decided, and later than every decision known then. The buckets of one
             fail-over have the same time.
-        held_ms: When the old site began to hold writes in a planned fail-over.
+        held_ms: When the old main region began to hold writes in a planned fail-over.
         note: Why it was cancelled, or the loss that was accepted.
     """
 
@@ -102,6 +104,7 @@ class BucketReport:
 
     Attributes:
         is_sending: Whether an enabled rule copies it to the other region.
+        is_mirrored: Whether it only details the report of a whole mirror.
         is_deleted: Whether the bucket that was copied no longer exists.
         is_held: Whether every node holds its writes.
         waiting: Changes that the other region has not confirmed.
@@ -117,6 +120,7 @@ class BucketReport:
     other_bucket: str
     owner: str = ""
     is_sending: bool = False
+    is_mirrored: bool = False
     is_deleted: bool = False
     is_held: bool = False
     waiting: int = 0
@@ -142,6 +146,10 @@ class BucketReport:
     rpo_seconds: int = 0
 
     @property
+    def subject(self) -> str:
+        return "the mirror" if is_mirror_name(self.bucket) else self.bucket
+
+    @property
     def has_no_bucket(self) -> bool:
         """Whether the bucket is gone; an earlier release signals that by omitting the owner."""
         return self.is_deleted or bool(self.unfit and not self.owner)
@@ -152,13 +160,50 @@ class BucketReport:
         if self.blocker:
             return self.blocker
         if self.waiting or self.is_copying:
-            return f"Changes of {self.bucket} still wait to be copied."
-        return "" if self.is_held else f"Not all nodes hold the writes to {self.bucket}."
+            return f"Changes of {self.subject} still wait to be copied."
+        return "" if self.is_held else f"Not all nodes refuse writes to {self.subject}."
 
     def is_compared(self, decision: Decision) -> bool:
         """Return whether a comparison for this decision has left no key different."""
         is_done = self.compared == "done" and self.compared_for == decision.at_ms
         return not self.is_sending or (is_done and not self.left)
+
+
+def sum_reports(base: BucketReport, parts: Sequence[BucketReport]) -> BucketReport:
+    """Return a report with the counts of several nodes, or of several buckets."""
+    return replace(
+        base,
+        is_held=all(part.is_held for part in parts),
+        is_copying=any(part.is_copying for part in parts),
+        waiting=sum(part.waiting for part in parts),
+        waiting_bytes=sum(part.waiting_bytes for part in parts),
+        waiting_seconds=max((part.waiting_seconds for part in parts), default=0.0),
+        changes_per_minute=sum(part.changes_per_minute for part in parts),
+        arriving=sum(part.arriving for part in parts),
+        blocker=max((part.blocker for part in parts), default=""),
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RegionSummary:
+    """A region's report to the other one about itself.
+
+    Attributes:
+        absent: Its buckets that it does not copy there; `absent_count` counts all of them.
+        copying: Buckets of the mirror whose first copy is unfinished.
+        other_standbys: Third regions to which it mirrors the same buckets.
+        rival_standbys: Those of its standbys that are the main region at the same time.
+        taken_over_from: The origins of the mirrors whose main region it has become.
+    """
+
+    admin_url: str = ""
+    bucket_count: int = 0
+    absent_count: int = 0
+    absent: tuple[str, ...] = ()
+    copying: tuple[str, ...] = ()
+    other_standbys: tuple[str, ...] = ()
+    rival_standbys: tuple[str, ...] = ()
+    taken_over_from: tuple[str, ...] = ()
 
 
 def parse(kind: type[T], value: object) -> T:
@@ -208,6 +253,9 @@ def advance_failover(
     slowest = min(going, key=lambda one: one.rank)
     is_new_site = slowest.main == own
     stop = next((one.note for one in group if one.phase is Phase.CANCELLED), "")
+    if not is_new_site:
+        # A third region has taken the mirror over meanwhile.
+        stop = stop or next((r.unfit for r in reports if is_mirror_name(r.bucket)), "")
     if not stop and (step := _next_phase(slowest, reports, is_new_site=is_new_site)):
         return [replace(one, phase=step, held_ms=one.held_ms or now_ms) for one in going]
     stop = stop or _cancel_reason(slowest, reports, now_ms)
@@ -239,12 +287,12 @@ def _next_phase(
 def _cancel_reason(decision: Decision, reports: Sequence[BucketReport], now_ms: int) -> str:
     if decision.phase is not Phase.COMPARING:
         is_late = now_ms > decision.held_ms + 1000 * decision.hold_seconds
-        reason = f"Not all changes arrived within {decision.hold_seconds} s of holding writes."
+        reason = f"Not all changes arrived within {decision.hold_seconds} s without writes."
         return reason if is_late else ""
     for report in (r for r in reports if r.compared_for == decision.at_ms):
         if report.compared == "cancelled":
-            return f"The comparison of {report.bucket} was cancelled."
+            return f"The comparison of {report.subject} was cancelled."
         if report.left:
-            return f"Keys of {report.bucket} could not be copied: see the job in the old site."
+            return f"Keys of {report.subject} could not be copied: see the comparison job."
     is_late = now_ms > decision.at_ms + 1000 * COMPARE_SECONDS_MAX
     return "The comparison did not finish within a day." if is_late else ""

@@ -89,7 +89,7 @@ class DrillRun:
         )
         self._wait(lambda: self._phase() is Phase.DONE)
         if self._write_locally():
-            raise ControlError("The old main site still accepted a write.")
+            raise ControlError("The old main region still accepted a write.")
 
     def _fail_back(self) -> None:
         self._begin(f"Return by a planned fail-over while {self._region} takes writes")

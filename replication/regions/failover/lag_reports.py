@@ -1,13 +1,12 @@
 """Counts, on all nodes of this region, each common bucket's backlog for another region."""
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from itertools import chain, islice
 
 from django.conf import settings
-from django.db import transaction
-from django.db.models import Count, F, Min, Q, Sum
+from django.db.models import QuerySet
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo, NodeState
@@ -15,112 +14,91 @@ from cluster.rpc import call_many
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.core.rules import Rule
+from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs import controls
-from replication.log import bucket_owners, job_owners, write_holds
-from replication.log.status import rule_backlog, selectors
-from replication.log.status.rule_backlog import RuleBacklog
+from replication.log import job_owners, write_holds
+from replication.log.status import selectors
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
     BucketReplicationConfig,
     CopyJob,
     CopyKind,
-    Delivery,
-    DeliveryState,
-    DestinationKind,
     JobState,
-    Lane,
-    LaneState,
-    RefusedBucket,
-    ReplicationEventRecord,
 )
+from replication.regions import mirror_terms
 from replication.regions.copying.coverage import is_relocating_copies
-from replication.regions.failover import main_sites
-from replication.regions.failover.core import BucketReport, parse
+from replication.regions.failover import (
+    backlog_counts,
+    bucket_inventory,
+    main_sites,
+    mirror_reports,
+)
+from replication.regions.failover.bucket_inventory import Inventory
+from replication.regions.failover.core import (
+    NAMES_MAX,
+    BucketReport,
+    is_mirror_name,
+    parse,
+    sum_reports,
+)
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc
-from rs3gw.storage import clock_shards, rows
 from rs3gw.storage import selectors as storage
+from rs3gw.storage.models import Bucket
 
 
 def node_reports(region: str) -> list[BucketReport]:
     """Return this node's own counts.
 
-    They are read in the order in which a write moves, so that none slips between two of them:
-    holds, the log, then changes that a lane has set aside.
+    The holds are read first and the backlog last, so that no write slips between the two.
     """
-    rules = list(main_sites.rules_to(region).filter(is_enabled=True))
-    pairs = {one.bucket: one.other_bucket for one in main_sites.decisions_with(region).values()}
+    inventory, decisions = bucket_inventory.for_region(region), main_sites.decisions_with(region)
+    rules = list(_outside(main_sites.rules_to(region), inventory).filter(is_enabled=True))
+    pairs = {
+        one.bucket: one.other_bucket
+        for one in decisions.values()
+        if not (one.is_of_mirror or one.bucket in inventory.mirrored)
+    }
     pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
     held_buckets = {bucket for bucket in pairs if write_holds.holding_region(bucket)}
-    if any(rule.bucket in held_buckets for rule in rules):
-        # Wait for transactions that began before the hold.
-        with transaction.atomic():
-            for shard in range(clock_shards.shard_count()):
-                rows.observe_clock(shard, 0)
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
-    is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
-    in_log, arriving = rule_backlog.backlog_by_rule(), _count_arriving(region)
-    deliveries = (
-        Delivery.objects.filter(
-            lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
-        )
-        .exclude(event__bucket_incarnation__in=bucket_owners.incarnations_of_former_owners(pairs))
-        .values_list("event__bucket")
+    moving = [one for one in decisions.values() if one.is_of_mirror and not one.is_finished]
+    hands_mirror_over = any(one.holds(settings.RS3GW_REGION) for one in moving)
+    if hands_mirror_over or any(rule.bucket in held_buckets for rule in rules):
+        backlog_counts.wait_for_open_writes()
+    if hands_mirror_over:
+        inventory = bucket_inventory.for_region(region, is_fresh=True)
+    counts = backlog_counts.count(region)
+    of_mirror = (
+        decisions.get(mirror_terms.decision_name(inventory.mirror)) if inventory.mirror else None
     )
-    sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
-    # Those that the lane has not passed yet were counted in the log.
-    passed = deliveries.filter(event__position__lte=F("lane__cursor"))
-    set_aside = {bucket: RuleBacklog(*values) for bucket, *values in passed.annotate(*sums)}
-    states = set(deliveries.values_list("event__bucket", "state").distinct())
-    # Without an upper bound, SQLite reads the whole log.
-    now, minute = clock.utcnow(), timedelta(minutes=1)
-    recent = ReplicationEventRecord.objects.filter(
-        created_at__range=(now - minute, now + minute), origin_region=settings.RS3GW_REGION
-    )
-    rates = dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
-    refused = dict(RefusedBucket.objects.filter(region=region).values_list("bucket", "reason"))
-    reports = []
+    reports = mirror_reports.node_reports(inventory, counts, of_mirror)
     for bucket, other_bucket in pairs.items():
         bucket_rules = [rule for rule in rules if rule.bucket == bucket]
-        waiting = sum(
-            (in_log.get(r.name, RuleBacklog()) for r in bucket_rules),
-            set_aside.get(bucket, RuleBacklog()),
-        )
-        blocker = ""
-        if any(r.is_paused or not r.region.is_enabled or not is_running for r in bucket_rules):
+        report = counts.report(bucket, (rule.name for rule in bucket_rules))
+        blocker = report.blocker
+        if any(rule.is_paused or not counts.is_running for rule in bucket_rules):
             blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
-        elif bucket in refused:
-            blocker = f"{bucket} is not copied: {refused[bucket]}"
-        elif (bucket, DeliveryState.PARKED) in states:
-            blocker = f"{region} refuses changes of {bucket}: retry or skip them under Events."
+        elif bucket in inventory.refused:
+            blocker = f"{bucket} is not copied: {inventory.refused[bucket]}"
         reports.append(
-            BucketReport(
-                bucket=bucket,
+            replace(
+                report,
                 other_bucket=other_bucket,
                 is_sending=bool(bucket_rules),
                 is_held=bucket in held_buckets,
-                # A lane may have gone back between the two counts.
-                waiting=waiting.changes or int((bucket, DeliveryState.RETRY) in states),
-                waiting_bytes=int(waiting.size_bytes),
-                waiting_seconds=waiting.seconds,
-                changes_per_minute=rates.get(bucket, 0),
-                arriving=arriving[bucket],
                 blocker=blocker,
             )
         )
     return reports
 
 
-def _count_arriving(region: str) -> Counter[str]:
-    running = [node.node_id for node in cluster.routable()]
-    behind = Q(pk__in=[])
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=running)
-    for shard, cursor in lanes.values_list("shard").annotate(Min("cursor")):
-        behind |= Q(shard=shard, position__gt=cursor)
-    events = ReplicationEventRecord.objects.filter(behind, origin_region=region)
-    return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
+def _outside(
+    rules: QuerySet[BucketReplicationConfig], inventory: Inventory
+) -> QuerySet[BucketReplicationConfig]:
+    """Return the rules of the buckets that are not part of the mirror."""
+    return rules.filter(bucket__in=inventory.outside) if inventory.mirror else rules
 
 
 def _parse_reports(answer: BucketReports) -> dict[str, BucketReport]:
@@ -142,11 +120,20 @@ def is_known_to_members(region: str, bucket: str) -> bool:
 
 
 def region_reports(region: str) -> dict[str, BucketReport]:
-    """Return the report of each common bucket, by its name here."""
+    """Return the report of the mirror and of each common bucket outside it, by its name here.
+
+    Buckets of the mirror have a report of their own only while they are busy.
+    """
     peers = cluster.peers()
     answers = _fetch_node_reports(peers, region)
-    reports = {}
-    for local in node_reports(region):
+    own, reports = node_reports(region), {}
+    details = defaultdict[str, list[BucketReport]](list)
+    for one in chain(own, *(answer.values() for answer in answers)):
+        if one.is_mirrored:
+            details[one.bucket].append(one)
+    for name, parts in islice(details.items(), NAMES_MAX):
+        reports[name] = sum_reports(parts[0], parts)
+    for local in (one for one in own if not one.is_mirrored):
         parts = [local]
         for node, answer in zip(peers, answers, strict=True):
             part = answer.get(local.bucket)
@@ -157,24 +144,20 @@ def region_reports(region: str) -> dict[str, BucketReport]:
                 )
                 part = BucketReport(bucket="", other_bucket="", blocker=blocker)
             parts.append(part)
-        total = replace(
-            local,
-            is_held=all(part.is_held for part in parts),
-            waiting=sum(part.waiting for part in parts),
-            waiting_bytes=sum(part.waiting_bytes for part in parts),
-            waiting_seconds=max(part.waiting_seconds for part in parts),
-            changes_per_minute=sum(part.changes_per_minute for part in parts),
-            arriving=sum(part.arriving for part in parts),
-            blocker=max(part.blocker for part in parts),
-        )
-        reports[local.bucket] = _with_job_status(_with_rule_details(total, region), region)
+        total = sum_reports(local, parts)
+        if is_mirror_name(local.bucket):
+            reports[local.bucket] = _with_mirror_job(total, region)
+        else:
+            reports[local.bucket] = _with_job_status(_with_rule_details(total, region), region)
     return dict(_former_owner_reports(region)) | reports
 
 
 def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
     """Yield reports of the copied buckets whose names have passed to other accounts."""
     rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
-    for rule in rules.exclude(pk__in=main_sites.rules_to(region)):
+    inventory = bucket_inventory.for_region(region)
+    in_effect = _outside(main_sites.rules_to(region), inventory)
+    for rule in _outside(rules, inventory).exclude(pk__in=in_effect):
         report = BucketReport(
             bucket=rule.bucket, other_bucket=rule.destination_bucket or rule.bucket
         )
@@ -194,16 +177,16 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
     enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
     rules = [rule for rule in enabled if rule.region == region]
     notes = list(_rule_caveats(rules, enabled))
-    if rules and bucket_writes.get_bucket_setting(bucket, "lifecycle"):
+    if rules and (labels := _settings_not_copied(bucket)):
         notes.append(
-            f"The lifecycle rules in {local} are not copied, and do not run while writes are held "
-            "there."
+            f"These settings in {local} are not copied, so {region} works without them unless it "
+            f"has its own: {', '.join(labels)}. A mirror copies them."
         )
     unfit = ""
     if any(rule.renames or body_steps(rule) for rule in rules):
         unfit = f"A rule in {local} changes keys or bytes, so it cannot be reversed."
     elif bucket.writes_held_for not in ("", region):
-        unfit = f"Its main site is {bucket.writes_held_for}."
+        unfit = f"Its main region is {bucket.writes_held_for}."
     elif bucket.name in selectors.importing_buckets():
         unfit = f"The bucket is still being imported into {local}."
     report = replace(
@@ -222,6 +205,15 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
         blocker = f"No enabled rule copies {bucket.name} from {local} to {region}: add one."
         return replace(report, blocker=blocker)
     return report
+
+
+def _settings_not_copied(bucket: Bucket) -> list[str]:
+    texts = bucket_writes.get_bucket_settings(bucket)
+    return [
+        setting.label
+        for name, setting in SETTINGS.items()
+        if texts.get(name) and setting.is_local and setting.standby is not Standby.OWN
+    ]
 
 
 def _rule_caveats(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
@@ -253,6 +245,22 @@ def _with_job_status(report: BucketReport, region: str) -> BucketReport:
     if job.state == JobState.DONE and job.finished_at and job.finished_at < placed_at:
         # It has compared the bucket with a former destination, or by another filter.
         return report
+    return _with_comparison(report, job)
+
+
+def _mirror_job(region: str) -> CopyJob | None:
+    return CopyJob.objects.filter(name=JobSpec(kind=CopyKind.RESYNC, region=region).name).first()
+
+
+def _with_mirror_job(report: BucketReport, region: str) -> BucketReport:
+    job = _mirror_job(region)
+    if job is None:
+        return report
+    is_copying = report.is_copying or (job.is_open and not job.is_dry_run)
+    return _with_comparison(replace(report, is_copying=is_copying), job)
+
+
+def _with_comparison(report: BucketReport, job: CopyJob) -> BucketReport:
     return replace(
         report,
         compared=job.state,
@@ -265,13 +273,18 @@ def _with_job_status(report: BucketReport, region: str) -> BucketReport:
 
 
 def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
-    """Start comparing a bucket with its copy; for a fail-over, also send missing objects."""
-    if report.is_sending and not report.blocker and (for_ms or report.compared not in OPEN_STATES):
-        order = JobSpec(
-            kind=CopyKind.RESYNC,
-            region=region,
-            bucket=report.bucket,
-            options={"failover": for_ms},
-            is_dry_run=not for_ms,
-        )
-        controls.start(order, "comparison for a fail-over", author=author, restart=True)
+    """Start comparing a bucket, or a mirror in one job; for a fail-over, also send what is missing."""
+    is_mirror = is_mirror_name(report.bucket)
+    if not report.is_sending or report.blocker or (not for_ms and report.compared in OPEN_STATES):
+        return
+    # The job needs the rules of all buckets, and must not replace a resync of the whole region.
+    if is_mirror and report.is_copying:
+        return
+    order = JobSpec(
+        kind=CopyKind.RESYNC,
+        region=region,
+        bucket="" if is_mirror else report.bucket,
+        options={"failover": for_ms, "mirror": True} if is_mirror else {"failover": for_ms},
+        is_dry_run=not for_ms,
+    )
+    controls.start(order, "comparison for a fail-over", author=author, restart=True)

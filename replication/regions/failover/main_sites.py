@@ -1,10 +1,11 @@
-"""Stores the decisions about main sites, and applies them to this region's holds and rules.
+"""Stores the decisions about main regions, and applies them to this region's holds and rules.
 
 A decision and its effects are one transaction, so a restart finds both or neither.
 """
 
 from collections.abc import Iterable
 from dataclasses import asdict
+from itertools import filterfalse
 from typing import Any
 
 from django.conf import settings
@@ -22,7 +23,7 @@ from replication.regions.rules import rule_writes
 from replication.regions.serving import allowed_buckets
 
 SCOPE = mirror_terms.DECISION_SCOPE
-# Rules that are off only because another region is the main site.
+# Rules that are off only because another region is the main region.
 STANDBY_SCOPE = "standby-rule"
 AUTHOR = "fail-over"
 
@@ -74,6 +75,10 @@ def find(region: str, bucket: str) -> Decision | None:
     return parse(Decision, value)
 
 
+def of_mirror(mirror: mirror_terms.Mirror) -> Decision | None:
+    return find(mirror.region, mirror_terms.decision_name(mirror))
+
+
 def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
     return BucketReplicationConfig.in_effect.filter(region__name=region).select_related("region")
 
@@ -95,7 +100,7 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
 
 def reapply_decisions(region: str) -> None:
     """Repair holds and rules after two nodes have applied different decisions concurrently."""
-    for bucket in decisions_with(region):
+    for bucket in filterfalse(is_mirror_name, decisions_with(region)):
         with transaction.atomic():
             if current := find(region, bucket):
                 _apply_decision(region, current)
@@ -126,15 +131,19 @@ def _set_hold(region: str, bucket: str, *, is_held: bool) -> None:
         put_register(scope=write_holds.SCOPE, name=bucket, value=value, author=AUTHOR)
 
 
-def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None:
-    """Make sure that a rule will copy a bucket back once this region is its main site.
+def has_reverse_rule(region: str, bucket: str) -> bool:
+    rules = rules_to(region).filter(bucket=bucket)
+    return any(rule.is_enabled or registers.read(STANDBY_SCOPE, rule.name) for rule in rules)
 
-    Only an operator of this region, or a drill, calls this: no other region can make this one send
-    data to it.
+
+def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None:
+    """Make sure that a rule will copy a bucket back once this region is its main region.
+
+    Another region can cause this only for the copies of its own buckets: it cannot make this one
+    send the data of any other bucket.
     """
     bucket = theirs.other_bucket
-    rules = rules_to(region).filter(bucket=bucket)
-    if any(rule.is_enabled or registers.read(STANDBY_SCOPE, rule.name) for rule in rules):
+    if has_reverse_rule(region, bucket):
         return
     name = base = f"{bucket}-to-{region}"[:58]
     number = 1

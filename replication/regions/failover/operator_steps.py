@@ -1,4 +1,4 @@
-"""An operator's actions: make this region the main site, cancel, compare, release the holds."""
+"""An operator's actions: make this region the main region, cancel, compare, release the holds."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -7,7 +7,9 @@ from django.conf import settings
 from django.db import transaction
 
 from cluster import selectors as cluster
+from cluster.errors import PeerError
 from replication.log.errors import ControlError
+from replication.regions import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import lag_reports, main_sites, report_exchange, takeover_plan
 from replication.regions.failover.core import (
@@ -18,14 +20,20 @@ from replication.regions.failover.core import (
     cancel_decisions,
 )
 from replication.regions.failover.takeover_plan import FailoverBucket, FailoverPlan
+from replication.regions.region_endpoints import TAKE_OVER, TakeOverRequest
+from rs3gw.audit import services as audit
 from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.storage import selectors
+
+REQUESTER_CHARS_MAX = 80
 
 
 def require_local_region(region: str) -> None:
     if region != settings.RS3GW_REGION:
         raise ControlError(
             f"This node is in {settings.RS3GW_REGION}. A region can only make itself the main "
-            f"site: ask a node of {region}."
+            f"region: ask a node of {region}, or run `rs3gw failover hand-over` here."
         )
 
 
@@ -37,15 +45,15 @@ def promote(
     hold_seconds: int = HOLD_SECONDS,
     author: str,
 ) -> list[Decision]:
-    """Make this region the main site instead of `region`: at once if forced, else in steps.
+    """Make this region the main region instead of `region`: at once if forced, else in steps.
 
     Raises:
         ControlError: It cannot be done, or not without loss.
     """
     if older := cluster.nodes_without("failover"):
-        raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot hold writes.")
+        raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot refuse writes.")
     if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
-        raise ControlError(f"Writes can be held for 1 to {HOLD_SECONDS_MAX} seconds.")
+        raise ControlError(f"Writes can be refused for 1 to {HOLD_SECONDS_MAX} seconds.")
     current = takeover_plan.build_plan(region, buckets)
     rows = check_promotion(current, buckets, force=force)
     at_ms = _next_decision_ms(region)
@@ -66,7 +74,7 @@ def promote(
     ]
     if any(one.mixes_drill_and_bucket for one in promoted):
         raise ControlError(f"Only drills can fail over buckets that begin with {DRILL_PREFIX}.")
-    names = {row.bucket for row in rows}
+    names = {row.bucket for row in rows if row is not current.mirror}
     with transaction.atomic():
         for theirs in takeover_plan.last_report(region)[1]:
             if theirs.other_bucket in names and not theirs.has_no_bucket:
@@ -80,7 +88,7 @@ def promote(
 def check_promotion(
     current: FailoverPlan, buckets: Sequence[str], *, force: bool
 ) -> list[FailoverBucket]:
-    """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
+    """Return the mirror and the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
 
     A bucket that was deleted or has another owner is left out, and the plan names it.
     """
@@ -91,6 +99,15 @@ def check_promotion(
         )
     if unknown := set(buckets) - {row.bucket for row in current.buckets}:
         raise ControlError(f"No rule copies {min(unknown)} between {here} and {region}.")
+    if current.mirror and not buckets:
+        # A bucket outside the mirror must not keep the whole mirror from moving.
+        rows = [current.mirror, *(row for row in current.outside if not row.unfit)]
+        return _check_rows(current, rows, force=force)
+    if mirrored := [row.bucket for row in current.buckets if row.is_mirrored]:
+        raise ControlError(
+            f"{mirrored[0]} is part of the mirror with {region}, which fails over as a whole. "
+            "Name no buckets, or leave this one out of the mirror."
+        )
     if not current.buckets:
         raise ControlError(f"This node knows no bucket that is copied between {here} and {region}.")
     common = [row for row in current.buckets if not row.is_left_out]
@@ -103,11 +120,18 @@ def check_promotion(
             raise ControlError(
                 f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
             )
+    return _check_rows(current, common, force=force)
+
+
+def _check_rows(
+    current: FailoverPlan, common: list[FailoverBucket], *, force: bool
+) -> list[FailoverBucket]:
+    here, region = settings.RS3GW_REGION, current.other_region
     rows = common if force else current.movable
     if current.is_under_way and not force:
         raise ControlError("A fail-over is in progress. Wait for it, or cancel it.")
     if not rows:
-        raise ControlError(f"{here} is already the main site.")
+        raise ControlError(f"{here} is already the main region.")
     if not force and (blocker := max(row.blocker for row in rows)):
         raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
     return rows
@@ -126,7 +150,7 @@ def _synced_decisions(region: str) -> list[Decision]:
 
 
 def cancel(region: str, *, author: str) -> None:
-    """Cancel a planned fail-over; the old site takes writes again."""
+    """Cancel a planned fail-over; the old main region takes writes again."""
     under_way = [one for one in _synced_decisions(region) if one.is_under_way]
     if not under_way:
         raise ControlError("No fail-over is in progress.")
@@ -140,10 +164,16 @@ def cancel(region: str, *, author: str) -> None:
 
 
 def release(region: str, *, author: str) -> None:
-    """Let both regions take writes; the rules that a fail-over switched off copy again."""
+    """Let both regions take writes to the buckets outside a mirror; their rules copy again."""
     known = [one for one in _synced_decisions(region) if one.current_main or one.is_under_way]
+    known = [one for one in known if not one.is_of_mirror]
+    if not known and mirror_terms.active_with(region):
+        raise ControlError(
+            f"The mirror with {region} always has a main region. To let both regions take writes, "
+            'change the mirror to "writes": "both".'
+        )
     if not known:
-        raise ControlError("No bucket has a main site: both regions already accept writes.")
+        raise ControlError("No bucket has a main region: both regions already accept writes.")
     both = Decision(
         bucket="",
         other_bucket="",
@@ -170,4 +200,42 @@ def compare(region: str, *, author: str) -> None:
         raise ControlError(f"Not every bucket is compared. {blocker}")
 
 
-STEPS = {"cancel": cancel, "compare": compare, "release": release}
+def hand_over(region: str, *, author: str) -> None:
+    """Ask the other region to become the main region, by a planned fail-over."""
+    try:
+        report_exchange.call_region(region, TAKE_OVER, TakeOverRequest(author=author))
+    except PeerError as error:
+        raise ControlError(error.message) from None
+    report_exchange.exchange_reports(region)
+
+
+def take_over_on_request(region: str, requested_by: str) -> None:
+    """Start a planned fail-over because an admin of `region` has asked for it, and audit that."""
+    name = "".join(filter(str.isprintable, requested_by))[:REQUESTER_CHARS_MAX]
+    author, outcome = f"{name} in {region}", "refused"
+    with audit_trail.collect_changes() as changes:
+        try:
+            rows = check_promotion(takeover_plan.build_plan(region), (), force=False)
+            for row in rows:
+                _require_may_send(region, row)
+            promote(region, author=author)
+            outcome = "done"
+        finally:
+            action = f"POST {TAKE_OVER.path}"
+            audit.record(
+                audit.Action(who=author, via="api", action=action, outcome=outcome, changes=changes)
+            )
+
+
+def _require_may_send(region: str, row: FailoverBucket) -> None:
+    """Refuse to start sending a bucket that was created here: only an admin here may."""
+    bucket = selectors.find_bucket(row.bucket)
+    if bucket and bucket.region != region and not main_sites.has_reverse_rule(region, row.bucket):
+        here = settings.RS3GW_REGION
+        raise ControlError(
+            f"{row.bucket} was created in {here}, and has no rule to {region}. An admin of {here} "
+            "must start this fail-over."
+        )
+
+
+STEPS = {"cancel": cancel, "compare": compare, "release": release, "hand-over": hand_over}

@@ -5,13 +5,23 @@ from typing import Any
 
 from cluster.peer.serving import Caller, parsing_request, serve
 from replication.log.errors import ControlError
-from replication.regions.failover import drill_buckets, lag_reports, report_exchange
+from replication.regions.failover import (
+    copy_removal_check,
+    drill_buckets,
+    lag_reports,
+    operator_steps,
+    report_exchange,
+)
 from replication.regions.region_endpoints import (
     DRILL,
     FAILOVER,
+    MIRRORED_BUCKET,
     NODE_REPORTS,
+    TAKE_OVER,
     BucketReports,
     DrillStep,
+    MirroredBucket,
+    TakeOverRequest,
 )
 
 
@@ -29,6 +39,19 @@ def drill_step(caller: Caller, step: DrillStep) -> dict[str, Any]:
         return drill_buckets.handle_drill_step(
             report_exchange.require_partner(caller.region), step["bucket"], step["action"]
         )
+
+
+@serve(TAKE_OVER, {ControlError: 409})
+def take_over(caller: Caller, request: TakeOverRequest) -> dict[str, Any]:
+    operator_steps.take_over_on_request(
+        report_exchange.require_partner(caller.region), request["author"]
+    )
+    return {}
+
+
+@serve(MIRRORED_BUCKET, {ControlError: 409})
+def mirrored_bucket(caller: Caller, request: MirroredBucket) -> dict[str, Any]:
+    return {"exists": copy_removal_check.exists_for(caller.region, request["bucket"])}
 
 
 @serve(NODE_REPORTS)

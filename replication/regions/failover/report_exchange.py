@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from django.conf import settings
 from django.db.models import Q
 
+from cluster.conf import s3_url
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused
 from cluster.rpc import Endpoint, call
 from replication.log import bucket_owners
@@ -15,11 +16,18 @@ from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport, link_breakers
 from replication.models import ReplicationRegion, SiteReport
-from replication.regions import pairing_keys
+from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
-from replication.regions.failover import lag_reports, main_sites
-from replication.regions.failover.core import HOLD_SECONDS_MAX, BucketReport, Decision, parse
+from replication.regions.failover import bucket_inventory, lag_reports, main_sites, mirror_reports
+from replication.regions.failover.core import (
+    HOLD_SECONDS_MAX,
+    NAMES_MAX,
+    BucketReport,
+    Decision,
+    RegionSummary,
+    parse,
+)
 from replication.regions.region_endpoints import FAILOVER
 from replication.regions.sending import region_routes
 from rs3gw.audit import services as audit
@@ -78,6 +86,7 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
             region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare}
         )
         fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
+        fields["summary"] = asdict(parse(RegionSummary, reply.get("summary", {})))
         _merge_decisions(region, reply)
     except PeerError as error:
         fields = {"error": error.message}
@@ -96,7 +105,25 @@ def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object
         for report in lag_reports.region_reports(region).values():
             lag_reports.start_comparison(region, report, f"region {region}")
     buckets = [asdict(one) for one in lag_reports.region_reports(region).values()]
-    return {"decisions": _local_decisions(region), "buckets": buckets}
+    return {
+        "decisions": _local_decisions(region),
+        "buckets": buckets,
+        "summary": asdict(_summary(region)),
+    }
+
+
+def _summary(region: str) -> RegionSummary:
+    inventory = bucket_inventory.for_region(region)
+    return RegionSummary(
+        admin_url=f"{s3_url()}/admin/",
+        bucket_count=inventory.count,
+        absent_count=len(inventory.absent),
+        absent=tuple(inventory.absent[:NAMES_MAX]),
+        copying=tuple(inventory.copying[:NAMES_MAX]),
+        other_standbys=tuple(mirror.region for mirror in inventory.overlapping),
+        rival_standbys=tuple(mirror_reports.rival_standbys()),
+        taken_over_from=tuple(mirror_reports.taken_over_from()),
+    )
 
 
 def _local_decisions(region: str) -> list[dict[str, Any]]:
@@ -137,7 +164,12 @@ def _may_decide(region: str, decision: Decision) -> bool:
 
     The bucket must be copied between the two regions, and have the same owner in both.
     """
-    name = decision.bucket
+    name, inventory = decision.bucket, bucket_inventory.for_region(region)
+    if decision.is_of_mirror:
+        is_current = inventory.mirror and name == mirror_terms.decision_name(inventory.mirror)
+        return bool(is_current and decision.main) and decision.other_bucket == name
+    if name in inventory.mirrored:
+        return False
     owner = bucket_owners.last_owner_at(name, decision.at_ms)
     is_former = bucket_owners.status_of(name, owner) is BucketStatus.OTHER_OWNER
     if is_former or decision.mixes_drill_and_bucket:

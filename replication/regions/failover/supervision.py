@@ -16,18 +16,22 @@ from django.conf import settings
 from django.db import transaction
 
 from cluster.errors import PeerError
+from replication.log import registers, write_holds
 from replication.log.status import member_progress
+from replication.regions import mirror_terms
 from replication.regions.copying.job_scheduler import is_assigned_here
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import (
+    bucket_inventory,
     drill_buckets,
     drills,
     lag_reports,
     main_sites,
     report_exchange,
 )
-from replication.regions.failover.core import Decision, Phase, advance_failover
+from replication.regions.failover.core import BucketReport, Decision, Phase, advance_failover
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
+from replication.regions.mirror_terms import Mirror
 from replication.regions.region_endpoints import DRILL, DrillStep
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.background_tasks import run_records
@@ -66,10 +70,29 @@ def _start_region_threads() -> None:
 def _delete_obsolete_decisions() -> None:
     partners = report_exchange.partners()
     for region, known in main_sites.decisions_by_region().items():
-        for bucket in known:
-            is_stray = bucket.startswith(DRILL_PREFIX) and not selectors.find_bucket(bucket)
-            if (region not in partners or is_stray) and _is_coordinator():
-                main_sites.delete_decision(region, bucket)
+        for decision in known.values():
+            if _is_obsolete(region, decision, partners) and _is_coordinator():
+                main_sites.delete_decision(region, decision.bucket)
+
+
+def _is_obsolete(region: str, decision: Decision, partners: list[str]) -> bool:
+    name, mirror = decision.bucket, mirror_terms.active_with(region)
+    if decision.is_of_mirror:
+        # It outlasts the agreement on fail-over, or the origin would silently be main again.
+        return _has_ended(region, decision, mirror)
+    if mirror and name in bucket_inventory.for_region(region).mirrored:
+        return True
+    is_stray = name.startswith(DRILL_PREFIX) and not selectors.find_bucket(name)
+    return is_stray or region not in partners
+
+
+def _has_ended(region: str, decision: Decision, mirror: Mirror | None) -> bool:
+    """Return whether a decision's mirror has ended; a node may also not know of it yet."""
+    if mirror and decision.bucket == mirror_terms.decision_name(mirror):
+        return False
+    decided_hlc = registers.hlc_of(main_sites.SCOPE, f"{region}/{decision.bucket}")
+    known_hlc = registers.hlc_of(mirror_terms.SCOPE, region)
+    return known_hlc > decided_hlc
 
 
 def _start_thread(name: str, work: Callable[[], object]) -> None:
@@ -110,6 +133,10 @@ def _watch_region(region: str) -> None:
 
 
 def _run_round(region: str) -> None:
+    if bucket_inventory.for_region(region).has_outdated_holds:
+        # On PostgreSQL, a bucket may be created while the main region changes.
+        with transaction.atomic():
+            write_holds.update_buckets()
     report_exchange.exchange_reports(region)
     if _is_coordinator():
         advance_failovers(region)
@@ -134,14 +161,23 @@ def advance_failovers(region: str) -> None:
         if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
             lag_reports.start_comparison(region, report, decision.author, for_ms=decision.at_ms)
     for group in groups.values():
-        group_reports = [local[decision.bucket] for decision in group]
+        group_reports = [_to_deliver(region, one, local[one.bucket]) for one in group]
         if changed := advance_failover(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
             with transaction.atomic():
                 main_sites.record_decisions(region, changed)
                 for new in changed:
-                    if new.phase is Phase.DONE and main_sites.find(region, new.bucket) == new:
+                    is_done = new.phase is Phase.DONE and not new.is_of_mirror
+                    if is_done and main_sites.find(region, new.bucket) == new:
                         main_sites.disable_rules(region, new.bucket)
             report_exchange.exchange_reports(region)
+
+
+def _to_deliver(region: str, decision: Decision, report: BucketReport) -> BucketReport:
+    """Leave out the backlog of an old main region that goes on taking writes: it never ends."""
+    mirror = mirror_terms.active_with(region) if decision.is_of_mirror else None
+    if mirror and mirror.writes == mirror_terms.WRITES_BOTH and decision.phase is Phase.SWITCHED:
+        return replace(report, waiting=0, is_copying=False)
+    return report
 
 
 def run_drills(region: str) -> None:

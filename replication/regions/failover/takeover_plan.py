@@ -1,4 +1,4 @@
-"""Shows the main site of each common bucket, and what a fail-over to this region would lose."""
+"""Shows the main region of each common bucket, and what a fail-over to this region would lose."""
 
 import math
 from collections import Counter
@@ -7,32 +7,49 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from django.conf import settings
+from django.db.models import Count
 
 from replication.models import DeleteHold, HoldState, SiteReport
-from replication.regions import pairing_keys
+from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
-from replication.regions.failover import lag_reports, main_sites, report_exchange
-from replication.regions.failover.core import BucketReport, Decision, Phase, parse
+from replication.regions.failover import (
+    bucket_inventory,
+    lag_reports,
+    main_sites,
+    mirror_reports,
+    report_exchange,
+)
+from replication.regions.failover.bucket_inventory import Inventory
+from replication.regions.failover.core import (
+    NAMES_MAX,
+    BucketReport,
+    Decision,
+    Phase,
+    RegionSummary,
+    is_mirror_name,
+    parse,
+)
+from replication.regions.mirror_terms import Mirror
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ConflictRecord
 
 FRESH_SECONDS = 30.0
+NAMES_SHOWN = 10
 _STEPS = {
     Phase.COMPARING: "Moving to {main}: {old} compares the copies and still takes writes.",
-    Phase.HOLDING: "Moving to {main}: {old} holds writes and sends its last changes.",
-    Phase.DRAINED: (
-        "Moving to {main}: {old} has sent everything and waits for the new main site to take over."
-    ),
+    Phase.HOLDING: "Moving to {main}: {old} refuses writes and sends its last changes.",
+    Phase.DRAINED: "Moving to {main}: {old} has sent everything and waits for it to take over.",
     Phase.CANCELLED: "The fail-over to {main} was cancelled. {note}",
     Phase.SWITCHED: (
-        "{main} is the main site. {old} has not confirmed yet that it holds writes and has sent "
-        "all its changes."
+        "{main} is the main region. {old} has not confirmed yet that it is the standby and has "
+        "sent all its changes."
     ),
-    Phase.DONE: "{main} is the main site, and {old} holds writes.",
+    Phase.DONE: "{main} is the main region, and {old} refuses writes.",
 }
+_BOTH_WRITE = "{main} is the main region. Both regions take writes."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +72,7 @@ class CopyDifferences:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailoverBucket:
-    """A bucket that two regions have in common."""
+    """A bucket that two regions have in common, or the totals of their mirror."""
 
     bucket: str
     other_bucket: str
@@ -74,6 +91,7 @@ class FailoverBucket:
     notes: Sequence[str]
     differences: Sequence[CopyDifferences]
     decision: Decision | None
+    is_mirrored: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,32 +105,61 @@ class FailoverPlan:
     loss: str
     notes: Sequence[str]
     buckets: Sequence[FailoverBucket]
+    mirror: FailoverBucket | None
+    absent_buckets: Sequence[str]
+    absent_count: int
+    buckets_without_remote_copy: Sequence[str]
+    conflicts: Sequence[str]
+    other_page_url: str
+
+    @property
+    def outside(self) -> list[FailoverBucket]:
+        """The buckets that are not part of the mirror."""
+        return [row for row in self.buckets if not row.is_mirrored]
+
+    @property
+    def units(self) -> list[FailoverBucket]:
+        """The mirror and the buckets outside it: each has a main region of its own."""
+        return [self.mirror, *self.outside] if self.mirror else self.outside
 
     @property
     def is_under_way(self) -> bool:
-        return any(row.decision and row.decision.is_under_way for row in self.buckets)
+        return any(row.decision and row.decision.is_under_way for row in self.units)
 
     @property
-    def has_main_site(self) -> bool:
-        return any(row.main_site for row in self.buckets)
+    def can_release(self) -> bool:
+        return any(row.main_site for row in self.outside)
+
+    @property
+    def can_hand_over(self) -> bool:
+        is_due = any(not row.unfit and row.main_site != self.other_region for row in self.units)
+        return is_due and self.is_reachable and not self.is_under_way
 
     @property
     def movable(self) -> list[FailoverBucket]:
-        """The buckets that a fail-over to this region would move.
+        """The mirror and the buckets that a fail-over to this region would move.
 
-        A region that is cut off may have made itself the main site, so then this is all of them.
+        A region that is cut off may have made itself the main region, so then this is all of them.
         """
         done = settings.RS3GW_REGION if self.is_reachable else None
-        return [row for row in self.buckets if not row.unfit and row.main_site != done]
+        return [row for row in self.units if not row.unfit and row.main_site != done]
 
 
 def describe_status(decision: Decision | None, region: str) -> str:
     if decision is None or not decision.main:
-        return "No main site: both regions take writes."
-    old = settings.RS3GW_REGION if decision.main == region else region
+        return "No main region: both regions take writes."
     is_complete = decision.phase is Phase.SWITCHED and not decision.is_forced
-    text = _STEPS[Phase.DONE if is_complete else decision.phase]
-    return text.format(main=decision.main, old=old, note=decision.note)
+    phase = Phase.DONE if is_complete else decision.phase
+    mirror = mirror_terms.active_with(region) if decision.is_of_mirror else None
+    return _describe_phase(phase, decision.main, region, mirror, decision.note)
+
+
+def _describe_phase(
+    phase: Phase, main: str, region: str, mirror: Mirror | None, note: str = ""
+) -> str:
+    both_write = phase is Phase.DONE and mirror and mirror.writes == mirror_terms.WRITES_BOTH
+    old = settings.RS3GW_REGION if main == region else region
+    return (_BOTH_WRITE if both_write else _STEPS[phase]).format(main=main, old=old, note=note)
 
 
 def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
@@ -127,29 +174,42 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     last, reported = last_report(region)
     age_seconds = max(0.0, clock.now() - last.heard_at.timestamp()) if last.heard_at else 0.0
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
-    rows, theirs = [], {}
-    for here, there in _paired_reports(lag_reports.region_reports(region), reported):
+    report_age_seconds = 0.0 if is_reachable else age_seconds
+    ours, inventory = lag_reports.region_reports(region), bucket_inventory.for_region(region)
+    rows, shown = [], []
+    for here, there in _paired_reports(
+        {name: one for name, one in ours.items() if _is_outside(one, name, inventory)},
+        [one for one in reported if _is_outside(one, one.other_bucket, inventory)],
+    ):
         name = here.bucket
         if name not in buckets if buckets else name.startswith(DRILL_PREFIX):
             continue
-        theirs[name] = there
-        row = _bucket_row(region, here, there, 0.0 if is_reachable else age_seconds)
+        row = _bucket_row(region, here, there, report_age_seconds)
         is_copied = any(one.is_sending or one.is_deleted for one in (here, there))
         if is_copied or row.main_site or row.is_held:
             rows.append(row)
-    notes = []
-    if left_out := [row.bucket for row in rows if row.is_left_out]:
-        notes.append(f"A fail-over leaves out: {', '.join(left_out)}.")
-    if Share.USERS not in pairing_keys.agreed_shares(region):
-        notes.append("The regions do not share users: applications need access keys in both.")
+            shown.append(there)
+    whole, mirrored = _mirror_rows(inventory, ours, reported, report_age_seconds)
+    shown += [one for one in reported if whole and one.bucket == whole.bucket]
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
     if last.heard_at:
-        loss = _describe_loss(region, rows, None if is_reachable else age_seconds)
-    shown = [theirs[row.bucket] for row in rows]
+        units = [whole, *rows] if whole else rows
+        loss = _describe_loss(region, units, None if is_reachable else age_seconds)
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
-        loss += (
-            " That report may be incomplete, and older objects may be missing too: see each bucket."
+        loss += " That report may be incomplete, and older objects may be missing too."
+    summary = parse(RegionSummary, last.summary or {})
+    absent, absent_count = _absent_here(summary, ours, inventory, is_reachable=is_reachable)
+    if absent_count:
+        loss += " " + _describe_absent(region, absent, absent_count, summary.bucket_count)
+    received = {one.other_bucket for one in reported if one.is_sending} - inventory.refused.keys()
+    only_here = [name for name in inventory.absent if name not in received]
+    notes = list(_notes(region, rows, summary, has_mirror=whole is not None))
+    if only_here:
+        notes.append(
+            _describe_absent(region, only_here, len(only_here), inventory.count, ours=True)
         )
+    rows += [row for row in mirrored if not buckets or row.bucket in buckets]
+    is_link = summary.admin_url.startswith(("http://", "https://"))
     return FailoverPlan(
         other_region=region,
         is_reachable=is_reachable,
@@ -157,8 +217,115 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         problem=last.error,
         loss=loss,
         notes=notes,
-        buckets=rows,
+        buckets=sorted(rows, key=lambda row: row.bucket),
+        mirror=whole,
+        absent_buckets=absent,
+        absent_count=absent_count,
+        buckets_without_remote_copy=only_here,
+        conflicts=mirror_reports.conflicts(),
+        other_page_url=f"{summary.admin_url}failover/" if is_link else "",
     )
+
+
+def _is_outside(report: BucketReport, name: str, inventory: Inventory) -> bool:
+    return not (report.is_mirrored or is_mirror_name(name) or name in inventory.mirrored)
+
+
+def _notes(
+    region: str, rows: Sequence[FailoverBucket], summary: RegionSummary, *, has_mirror: bool
+) -> Iterator[str]:
+    if left_out := [row.bucket for row in rows if row.is_left_out or (has_mirror and row.unfit)]:
+        yield f"A fail-over leaves out: {', '.join(left_out)}."
+    shares = pairing_keys.agreed_shares(region)
+    if Share.USERS not in shares:
+        yield "The regions do not share users: applications need access keys in both."
+    if Share.PEOPLE not in shares:
+        yield "The regions do not share people: each admin and operator needs a login in both."
+    if others := " and ".join(summary.other_standbys):
+        yield (
+            f"{region} is also mirrored to {others}. Let only one standby take over: they learn "
+            f"of each other through {region}, and get each other's writes only through it."
+        )
+
+
+def _absent_here(
+    summary: RegionSummary,
+    ours: Mapping[str, BucketReport],
+    inventory: Inventory,
+    *,
+    is_reachable: bool,
+) -> tuple[list[str], int]:
+    """Return names and number of the other region's buckets that a fail-over does not bring."""
+    sent = {one.other_bucket for one in ours.values() if one.is_sending and not one.blocker}
+    names = [name for name in summary.absent if name not in sent]
+    count = summary.absent_count - (len(summary.absent) - len(names))
+    # A planned fail-over waits for the buckets that are on their way.
+    late = [] if is_reachable else [n for n in summary.copying if n not in inventory.mirrored]
+    return sorted([*names, *late])[:NAMES_MAX], count + len(late)
+
+
+def _describe_absent(
+    region: str, names: Sequence[str], count: int, total: int, *, ours: bool = False
+) -> str:
+    owner, other = (settings.RS3GW_REGION, region) if ours else (region, settings.RS3GW_REGION)
+    listed = ", ".join(names[:NAMES_SHOWN])
+    more = f" and {count - NAMES_SHOWN:,} more" if count > NAMES_SHOWN else ""
+    return (
+        f"{count:,} of {total:,} buckets of {owner} {'has' if count == 1 else 'have'} no copy in "
+        f"{other}, and would be absent after a fail-over to it: {listed}{more}."
+    )
+
+
+def _mirror_rows(
+    inventory: Inventory,
+    ours: Mapping[str, BucketReport],
+    reported: Sequence[BucketReport],
+    report_age_seconds: float,
+) -> tuple[FailoverBucket | None, list[FailoverBucket]]:
+    """Return the row of the whole mirror, and those of its buckets."""
+    mirror = inventory.mirror
+    if mirror is None:
+        return None, []
+    region, name = mirror.region, mirror_terms.decision_name(mirror)
+    decision, main = main_sites.of_mirror(mirror), mirror_terms.main_region(mirror)
+    theirs = {one.bucket: one for one in reported}
+    idle = BucketReport(bucket=name, other_bucket=name)
+    missing = replace(idle, blocker=f"{region} does not report this mirror. Check it there.")
+    status = _describe_phase(Phase.DONE, main, region, mirror)
+    conflicts = Counter[str]()
+    if decision:
+        status = describe_status(decision, region)
+        records = ConflictRecord.objects.filter(detected_at__gte=clock.from_ms(decision.at_ms))
+        conflicts.update(dict(records.values_list("bucket__name").annotate(Count("pk")).order_by()))
+    is_standby = main == region and mirror.writes != mirror_terms.WRITES_BOTH
+    here, there = ours.get(name, idle), theirs.get(name, missing)
+    whole = replace(
+        _counted_row(region, here, there, report_age_seconds),
+        main_site=main,
+        is_held=is_standby or bool(decision and decision.next_main == region),
+        conflicts=sum(count for one, count in conflicts.items() if one in inventory.mirrored),
+        status=status,
+        decision=decision,
+        is_mirrored=True,
+    )
+    quiet = _counted_row(region, idle, idle, report_age_seconds)
+    rows = [
+        replace(
+            _counted_row(region, ours.get(one, idle), theirs.get(one, idle), report_age_seconds)
+            if one in ours or one in theirs
+            else quiet,
+            bucket=one,
+            other_bucket=one,
+            main_site=main,
+            is_held=bool(bucket.writes_held_for),
+            conflicts=conflicts[one],
+            status=status,
+            decision=decision,
+            is_mirrored=True,
+        )
+        for one, bucket in inventory.mirrored.items()
+    ]
+    return whole, rows
 
 
 def _paired_reports(
@@ -186,7 +353,7 @@ def _paired_reports(
 def _bucket_row(
     region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
-    local, name = settings.RS3GW_REGION, here.bucket
+    name = here.bucket
     bucket, decision = selectors.find_bucket(name), main_sites.find(region, name)
     unfit = here.unfit or there.unfit
     why_left_out = _exclusion_reason(region, bucket, here, there)
@@ -196,30 +363,49 @@ def _bucket_row(
     elif not (decision or is_complete or report_exchange.is_common_bucket(region, name)):
         unfit = f"No data for this bucket has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
-        unfit = f"Its main site is {bucket.writes_held_for}."
-    notes = list(there.notes)
-    if there.is_copying:
-        notes.append("A job may still have older objects to copy. They are not counted.")
+        unfit = f"Its main region is {bucket.writes_held_for}."
+    row = _counted_row(region, here, there, report_age_seconds)
+    notes = list(row.notes)
     if DeleteHold.objects.filter(bucket=name, region=region, state=HoldState.HELD).exists():
         notes.append(f"Deletes from {region} wait for approval here.")
     conflicts = 0
     if decision and bucket:
         since = clock.from_ms(decision.at_ms)
         conflicts = ConflictRecord.objects.filter(bucket=bucket, detected_at__gte=since).count()
-    return FailoverBucket(
-        bucket=name,
-        other_bucket=there.bucket,
+    return replace(
+        row,
         main_site=decision.current_main if decision else "",
         is_held=bool(bucket and bucket.writes_held_for),
+        conflicts=conflicts,
+        status=describe_status(decision, region),
+        unfit=unfit,
+        is_left_out=bool(why_left_out),
+        notes=notes,
+        decision=decision,
+    )
+
+
+def _counted_row(
+    region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
+) -> FailoverBucket:
+    """Return a row that has only what the two reports say."""
+    notes = list(there.notes)
+    if there.is_copying:
+        notes.append("A job may still have older objects to copy. They are not counted.")
+    return FailoverBucket(
+        bucket=here.bucket,
+        other_bucket=there.bucket,
+        main_site="",
+        is_held=False,
         missing_changes=there.waiting,
         missing_bytes=there.waiting_bytes,
         seconds_at_risk=round(there.waiting_seconds + report_age_seconds, 1),
         estimated_changes=math.ceil(there.changes_per_minute * report_age_seconds / 60),
         unsent_changes=here.waiting,
-        conflicts=conflicts,
-        status=describe_status(decision, region),
-        unfit=unfit,
-        is_left_out=bool(why_left_out),
+        conflicts=0,
+        status="",
+        unfit="",
+        is_left_out=False,
         blocker=there.blocker,
         notes=notes,
         differences=[
@@ -231,10 +417,10 @@ def _bucket_row(
                 left=report.left,
                 sample=report.sample,
             )
-            for writer, report in ((region, there), (local, here))
+            for writer, report in ((region, there), (settings.RS3GW_REGION, here))
             if report.compared
         ],
-        decision=decision,
+        decision=None,
     )
 
 
@@ -258,7 +444,8 @@ def _describe_loss(
     size = format_bytes(sum(row.missing_bytes for row in rows))
     missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"
     if report_age_seconds is None:
-        return f"{region} answers, and has {missing} left to send. A planned fail-over loses none."
+        backlog = missing if changes else "nothing"
+        return f"{region} has {backlog} left to send. A planned fail-over loses no copied write."
     at_risk = max((row.seconds_at_risk for row in rows), default=report_age_seconds)
     return (
         f"The writes of the last {format_duration(at_risk)} in {region} may be missing here. "

@@ -1,0 +1,113 @@
+"""Sorts this region's buckets by their relation to another region, in a fixed number of queries.
+
+The result is kept until a bucket or a register changes, so the reports of an idle node cost the
+same with any number of buckets.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from django.db.models import Max
+
+from replication.models import (
+    OPEN_STATES,
+    CopyJob,
+    CopyKind,
+    RefusedBucket,
+    RegisterRevision,
+)
+from replication.models import BucketReplicationConfig as RuleRow
+from replication.regions import mirror_terms
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.mirror_terms import Mirror
+from rs3gw.common import cache, clock, process_state
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+# On PostgreSQL, a change may commit after one with a higher number.
+KEEP_SECONDS = 600.0
+_COLUMNS = ("name", "region", "created_at", "incarnation", "writes_held_for")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Inventory:
+    """This region's buckets, as far as they matter for a fail-over with another region.
+
+    Attributes:
+        mirrored: The buckets of the mirror with that region, by name.
+        mirror_rules: The bucket of each enabled rule that copies one of them there, by rule name.
+        outside: The names of the other buckets that have a rule to that region.
+        copying: Mirrored buckets that still wait for their rule, or for the copy of their objects.
+        absent: Buckets that the other region neither has sent nor gets.
+        refused: Why that region refuses a bucket, by name.
+        overlapping: Mirrors with third regions that have buckets in common with this mirror.
+    """
+
+    mirror: Mirror | None
+    count: int
+    mirrored: Mapping[str, Bucket]
+    mirror_rules: Mapping[str, str]
+    outside: Collection[str]
+    copying: Sequence[str]
+    paused: Sequence[str]
+    absent: Sequence[str]
+    refused: Mapping[str, str]
+    overlapping: Sequence[Mirror]
+    has_outdated_holds: bool
+
+
+_known: dict[str, tuple[object, float, Inventory]] = process_state.resettable({})
+
+
+def for_region(region: str, *, is_fresh: bool = False) -> Inventory:
+    """Return the inventory; with `is_fresh`, one that is read from the database now."""
+    version = cache.version(), RegisterRevision.objects.aggregate(last=Max("pk"))["last"]
+    now, known = clock.monotonic(), _known.get(region)
+    if is_fresh or known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
+        known = _known[region] = version, now, _read(region)
+    return known[2]
+
+
+def _read(region: str) -> Inventory:
+    mirror = mirror_terms.active_with(region)
+    served = Bucket.objects.filter(state__in=SERVED_STATES).only(*_COLUMNS)
+    buckets = {one.name: one for one in served if not one.name.startswith(DRILL_PREFIX)}
+    mirrored = {
+        n: one for n, one in buckets.items() if mirror and mirror_terms.has_bucket(mirror, one)
+    }
+    rules = RuleRow.in_effect.filter(region__name=region, is_enabled=True)
+    enabled = list(rules.values_list("name", "bucket", "is_paused"))
+    sent = {bucket for _, bucket, _ in enabled}
+    refused = dict(RefusedBucket.objects.filter(region=region).values_list("bucket", "reason"))
+    jobs = CopyJob.objects.filter(region=region, kind=CopyKind.BACKFILL, state__in=OPEN_STATES)
+    copying = set(jobs.values_list("bucket", flat=True))
+    if mirror and mirror_terms.sends_all_buckets(mirror):
+        copying |= mirrored.keys() - sent
+    named = set(RuleRow.objects.filter(region__name=region).values_list("bucket", flat=True))
+    # The rule of a deleted bucket stays with the mirror that covers its name.
+    deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
+    hold_of = mirror_terms.mirror_holds()
+    return Inventory(
+        mirror=mirror,
+        count=len(buckets),
+        mirrored=mirrored,
+        mirror_rules={name: bucket for name, bucket, _ in enabled if bucket in mirrored},
+        outside=named - mirrored.keys() - deleted,
+        copying=sorted((copying & mirrored.keys()) - refused.keys()),
+        paused=sorted(name for _, name, is_paused in enabled if is_paused and name in mirrored),
+        absent=[
+            name
+            for name, one in buckets.items()
+            if name in refused or not (name in sent or name in mirrored or one.region == region)
+        ],
+        refused=refused,
+        overlapping=[
+            other
+            for other in mirror_terms.active()
+            if other.region != region
+            and any(mirror_terms.has_bucket(other, one) for one in mirrored.values())
+        ],
+        has_outdated_holds=any(
+            hold_of(one, one.writes_held_for) != one.writes_held_for for one in mirrored.values()
+        ),
+    )

@@ -1,0 +1,142 @@
+"""Reports a mirror as a whole, and finds regions that are its main region at the same time."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication.log.status import selectors
+from replication.models import SiteReport
+from replication.regions import mirror_terms
+from replication.regions.failover import bucket_inventory, main_sites
+from replication.regions.failover.backlog_counts import BacklogCounts
+from replication.regions.failover.bucket_inventory import Inventory
+from replication.regions.failover.core import (
+    NAMES_MAX,
+    BucketReport,
+    Decision,
+    Phase,
+    RegionSummary,
+    parse,
+    sum_reports,
+)
+from replication.regions.mirror_terms import WRITES_BOTH, Mirror
+from rs3gw.common import clock
+
+
+def node_reports(
+    inventory: Inventory, counts: BacklogCounts, decision: Decision | None
+) -> list[BucketReport]:
+    """Return this node's report of the whole mirror, and of the buckets with the most to send."""
+    mirror = inventory.mirror
+    if mirror is None:
+        return []
+    details = _busy_buckets(inventory, counts)
+    name = mirror_terms.decision_name(mirror)
+    is_sending = mirror_terms.sends_all_buckets(mirror)
+    total = sum_reports(BucketReport(bucket=name, other_bucket=name), details)
+    unfit = _main_elsewhere(inventory)
+    # With writes in both regions, they are refused only during the hand-over.
+    needs_hold = mirror.writes != WRITES_BOTH or bool(decision and decision.is_under_way)
+    is_held = bool(decision and decision.holds(settings.RS3GW_REGION))
+    total = replace(
+        total,
+        is_sending=is_sending,
+        is_held=not needs_hold or (is_held and not inventory.has_outdated_holds),
+        is_copying=_is_copying(inventory, decision),
+        unfit=unfit,
+        blocker=unfit or (is_sending and _blocker(mirror, inventory, counts)) or total.blocker,
+    )
+    return [total, *details[:NAMES_MAX]]
+
+
+def _busy_buckets(inventory: Inventory, counts: BacklogCounts) -> list[BucketReport]:
+    rules = defaultdict[str, list[str]](list)
+    for name in counts.in_log:
+        rules[inventory.mirror_rules.get(name, "")].append(name)
+    names = {*rules, *counts.rates, *counts.arriving, *(name for name, _ in counts.states)}
+    reports = [
+        replace(counts.report(name, rules[name]), is_mirrored=True)
+        for name in names
+        if name in inventory.mirrored and name not in inventory.refused
+    ]
+    return sorted(reports, key=lambda one: (not one.blocker, -one.waiting, one.bucket))
+
+
+def _is_copying(inventory: Inventory, decision: Decision | None) -> bool:
+    """Return whether a bucket's first copy is unfinished.
+
+    New buckets must not delay a step forever: they count once this region creates no more.
+    """
+    buckets = [inventory.mirrored[name] for name in inventory.copying]
+    if decision is None or decision.is_finished or decision.next_main:
+        return bool(buckets)
+    decided_at, has_switched = clock.from_ms(decision.at_ms), decision.phase is Phase.SWITCHED
+    return any(
+        one.created_at < decided_at or (has_switched and one.region == settings.RS3GW_REGION)
+        for one in buckets
+    )
+
+
+def _blocker(mirror: Mirror, inventory: Inventory, counts: BacklogCounts) -> str:
+    if not counts.is_running:
+        return f"Replication to {mirror.region} is paused or stopped: resume it."
+    if inventory.paused:
+        return f"Replication of {inventory.paused[0]} to {mirror.region} is paused: resume it."
+    if importing := [name for name in selectors.importing_buckets() if name in inventory.mirrored]:
+        return f"{min(importing)} is still being imported into {settings.RS3GW_REGION}."
+    return ""
+
+
+def _main_elsewhere(inventory: Inventory) -> str:
+    """Return why this region cannot hand a mirror over: a third region has or gets its writes."""
+    for other in inventory.overlapping:
+        decision = main_sites.of_mirror(other)
+        if other.region in (mirror_terms.main_region(other), decision and decision.next_main):
+            local = settings.RS3GW_REGION
+            return f"{other.region} has taken over from {local}: fail back to {local} first."
+    return ""
+
+
+def taken_over_from() -> list[str]:
+    """Return the origins of the mirrors whose main region this one has become."""
+    local = settings.RS3GW_REGION
+    accepted = (mirror for mirror in mirror_terms.active() if mirror.origin != local)
+    return [mirror.origin for mirror in accepted if mirror_terms.main_region(mirror) == local]
+
+
+def rival_standbys() -> list[str]:
+    """Return the standbys of this region that are main at once, for the same buckets."""
+    mains = {m.region for m in mirror_terms.active() if mirror_terms.main_region(m) == m.region}
+    if len(mains) < 2:
+        return []
+    return [
+        region
+        for region in sorted(mains)
+        if any(one.region in mains for one in bucket_inventory.for_region(region).overlapping)
+    ]
+
+
+def conflicts() -> list[str]:
+    """Describe each case in which this region knows of two main regions for the same buckets."""
+    return [
+        f"{' and '.join(mains)} have both taken over from {origin}, and their buckets diverge. "
+        f"Send all clients to one of them. Then take over from the other one, on a node of "
+        f"{origin}: rs3gw failover promote {origin} --other-region NAME"
+        for origin, mains in dict(_rivals()).items()
+    ]
+
+
+def _rivals() -> Iterator[tuple[str, list[str]]]:
+    local = settings.RS3GW_REGION
+    if own := rival_standbys():
+        yield local, own
+    if not (origins := taken_over_from()):
+        return
+    for region, value in SiteReport.objects.values_list("region", "summary"):
+        summary = parse(RegionSummary, value or {})
+        if region in origins and local in summary.rival_standbys:
+            yield region, sorted(summary.rival_standbys)
+        for origin in set(origins) & set(summary.taken_over_from):
+            yield origin, sorted([local, region])
