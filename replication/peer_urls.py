@@ -32,5 +32,5 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
-    *routes(failover.take_over, failover.mirrored_bucket),
+    *routes(failover.take_over),
 ]

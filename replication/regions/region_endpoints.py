@@ -169,10 +169,6 @@ class TakeOverRequest(TypedDict):
     author: str
 
 
-class MirroredBucket(TypedDict):
-    bucket: str
-
-
 # The receiver exchanges reports with the sender twice before it answers.
 TAKE_OVER = Endpoint(
     "POST",
@@ -180,13 +176,6 @@ TAKE_OVER = Endpoint(
     request=json_of(TakeOverRequest),
     answer=JSON_OBJECT,
     timeout_seconds=25.0,
-    scopes=_PAIRED,
-)
-MIRRORED_BUCKET = Endpoint(
-    "POST",
-    "/_cluster/failover/bucket",
-    request=json_of(MirroredBucket),
-    answer=JSON_OBJECT,
     scopes=_PAIRED,
 )
 # The request is the name of the other region.

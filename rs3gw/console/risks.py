@@ -9,7 +9,7 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.failover import drills, main_sites, takeover_plan
+from replication.regions.failover import drills, main_sites, mirror_reports, takeover_plan
 from replication.regions.failover.core import Phase
 from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
@@ -88,6 +88,8 @@ def _failover_findings() -> Iterator[Finding]:
         if drill.state == drills.FAILED:
             headline = f"The fail-over drill with {region} failed"
             yield Finding("warn", headline, drill.problem, [button])
+    for conflict in mirror_reports.conflicts():
+        yield Finding("bad", "Two regions are the main region at once", conflict, [button])
     for region, by_bucket in main_sites.decisions_by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
         if unfinished := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:
@@ -95,10 +97,12 @@ def _failover_findings() -> Iterator[Finding]:
             yield Finding(
                 "warn", headline, takeover_plan.describe_status(unfinished[0], region), [button]
             )
-        elif held := [one.bucket for one in real if one.current_main == region]:
-            detail = f"Their main site is {region}. Reads are still answered here."
+        elif held := [
+            one.bucket for one in real if one.current_main == region and not one.is_of_mirror
+        ]:
+            detail = f"Their main region is {region}. Reads are still answered here."
             yield Finding(
-                "info", f"Writes are held for {_abbreviated_list(held)}", detail, [button]
+                "info", f"This region refuses writes to {_abbreviated_list(held)}", detail, [button]
             )
 
 

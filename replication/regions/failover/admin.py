@@ -15,7 +15,13 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from replication.regions.failover import drills, operator_steps, report_exchange, takeover_plan
+from replication.regions.failover import (
+    drills,
+    operator_steps,
+    plan_display,
+    report_exchange,
+    takeover_plan,
+)
 from replication.regions.failover.core import HOLD_SECONDS, HOLD_SECONDS_MAX
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import DurationField
@@ -38,7 +44,7 @@ BUTTONS: dict[str, tuple[Any, str, str]] = {
 class PromoteForm(forms.Form):
     buckets = forms.MultipleChoiceField(widget=forms.CheckboxSelectMultiple)
     hold_seconds = DurationField(
-        label="Hold writes for at most",
+        label="Refuse writes for at most",
         initial=HOLD_SECONDS,
         min_value=1,
         max_value=HOLD_SECONDS_MAX,
@@ -48,8 +54,8 @@ class PromoteForm(forms.Form):
         required=False,
         label="Force the fail-over, and accept that writes may be missing",
         help_text=(
-            "Switches immediately. Missing writes are copied later if the old main region returns with "
-            "its data."
+            "Switches immediately. Missing writes are copied later if the old main region "
+            "returns with its data."
         ),
     )
 
@@ -75,7 +81,7 @@ class ScheduleForm(forms.Form):
 def overview(request: HttpRequest) -> HttpResponse:
     sites = [
         {
-            "plan": takeover_plan.build_plan(region, asks=False),
+            **_plan_context(takeover_plan.build_plan(region, asks=False)),
             "drills": drills.history(region)[:DRILLS_SHOWN],
             "schedule": drills.schedules().get(region),
         }
@@ -108,14 +114,34 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
     form: Any = PromoteForm(
         request.POST or None, initial={"buckets": [row.bucket for row in current.movable]}
     )
-    form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in current.buckets if not r.unfit]
+    form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in current.outside if not r.unfit]
+    if current.mirror:
+        del form.fields["buckets"]
 
     def save(*, hold_seconds: float, **options: Any) -> None:
         operator_steps.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
 
     title = f"Make {settings.RS3GW_REGION} the main region"
-    context = {"title": title, "button": title, "plan": current}
+    context = {"title": title, "button": title, **_plan_context(current)}
     return _form_page(request, form, save, context, "replication/failover_promote.html")
+
+
+@page("failover/<str:region>/hand-over/", "failover-hand-over")
+@needs(SWITCH_PERMISSION)
+def hand_over(request: HttpRequest, region: str) -> HttpResponse:
+    title = f"Ask {_partner_or_404(region)} to take over"
+    intro = (
+        f"{region} starts a planned fail-over. {settings.RS3GW_REGION} refuses writes while it "
+        f"sends its last changes, and is the standby afterwards. Then send your clients there."
+    )
+    form = forms.Form(request.POST if request.method == "POST" else None)
+    notes = takeover_plan.build_plan(region, asks=False).notes
+    context = {"title": title, "button": title, "intro": " ".join([intro, *notes])}
+    return _form_page(request, form, partial(operator_steps.hand_over, region), context)
+
+
+def _plan_context(plan: takeover_plan.FailoverPlan) -> dict[str, Any]:
+    return {"plan": plan, "view": plan_display.prepare(plan)}
 
 
 @page("failover/<str:region>/release/", "failover-release")
@@ -123,8 +149,8 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
 def release(request: HttpRequest, region: str) -> HttpResponse:
     title = "Let both regions take writes"
     intro = (
-        "No region is the main region afterwards, and the rules that a fail-over switched off copy "
-        "again. If both regions change the same object, the bucket's conflict strategy decides."
+        "Buckets outside a mirror have no main region afterwards, and their rules copy both ways. "
+        "If both regions change the same object, the bucket's conflict strategy decides."
     )
     form = forms.Form(request.POST if request.method == "POST" else None)
     context = {"title": title, "button": title, "intro": intro}

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from django.db.models import Max
 
+from replication.log import region_hooks
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -20,6 +21,7 @@ from replication.models import BucketReplicationConfig as RuleRow
 from replication.regions import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.mirror_terms import Mirror
+from replication.regions.sync_status import remote_copies
 from rs3gw.common import cache, clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -39,6 +41,7 @@ class Inventory:
         outside: The names of the other buckets that have a rule to that region.
         copying: Mirrored buckets that still wait for their rule, or for the copy of their objects.
         absent: Buckets that the other region neither has sent nor gets.
+        not_needed: More such buckets, which are marked "needs no copy".
         refused: Why that region refuses a bucket, by name.
         overlapping: Mirrors with third regions that have buckets in common with this mirror.
     """
@@ -51,6 +54,7 @@ class Inventory:
     copying: Sequence[str]
     paused: Sequence[str]
     absent: Sequence[str]
+    not_needed: Sequence[str]
     refused: Mapping[str, str]
     overlapping: Sequence[Mirror]
     has_outdated_holds: bool
@@ -86,7 +90,13 @@ def _read(region: str) -> Inventory:
     named = set(RuleRow.objects.filter(region__name=region).values_list("bucket", flat=True))
     # The rule of a deleted bucket stays with the mirror that covers its name.
     deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
-    hold_of = mirror_terms.mirror_holds()
+    absent = [
+        name
+        for name, one in buckets.items()
+        if name in refused or not (name in sent or name in mirrored or one.region == region)
+    ]
+    not_needed = set(remote_copies.summary(region).not_needed if absent else ())
+    hold_of = region_hooks.mirror_holds()
     return Inventory(
         mirror=mirror,
         count=len(buckets),
@@ -95,11 +105,8 @@ def _read(region: str) -> Inventory:
         outside=named - mirrored.keys() - deleted,
         copying=sorted((copying & mirrored.keys()) - refused.keys()),
         paused=sorted(name for _, name, is_paused in enabled if is_paused and name in mirrored),
-        absent=[
-            name
-            for name, one in buckets.items()
-            if name in refused or not (name in sent or name in mirrored or one.region == region)
-        ],
+        absent=[name for name in absent if name not in not_needed],
+        not_needed=[name for name in absent if name in not_needed],
         refused=refused,
         overlapping=[
             other

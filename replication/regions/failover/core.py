@@ -1,8 +1,9 @@
 """Decides which of two regions is the main region of a bucket, and the next step of a fail-over.
 
 Both regions keep the decision with the highest `rank`, so they agree once they have synchronised,
-in any order. The old main region moves a planned fail-over up to `DRAINED`; from there on only the new
-site may finish or cancel it. A forced one begins at `SWITCHED`.
+in any order. The old main region moves a planned fail-over up to `DRAINED`; from there on only the
+new one may finish or cancel it. A forced one begins at `SWITCHED`. A mirror has one decision and
+one report for all its buckets.
 """
 
 from collections.abc import Sequence
@@ -190,6 +191,7 @@ class RegionSummary:
 
     Attributes:
         absent: Its buckets that it does not copy there; `absent_count` counts all of them.
+        not_needed_count: More such buckets, which are marked "needs no copy".
         copying: Buckets of the mirror whose first copy is unfinished.
         other_standbys: Third regions to which it mirrors the same buckets.
         rival_standbys: Those of its standbys that are the main region at the same time.
@@ -200,6 +202,7 @@ class RegionSummary:
     bucket_count: int = 0
     absent_count: int = 0
     absent: tuple[str, ...] = ()
+    not_needed_count: int = 0
     copying: tuple[str, ...] = ()
     other_standbys: tuple[str, ...] = ()
     rival_standbys: tuple[str, ...] = ()

@@ -273,7 +273,7 @@ def _with_comparison(report: BucketReport, job: CopyJob) -> BucketReport:
 
 
 def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
-    """Start comparing a bucket, or a mirror in one job; for a fail-over, also send what is missing."""
+    """Start comparing a bucket, or a whole mirror; for a fail-over, also send missing objects."""
     is_mirror = is_mirror_name(report.bucket)
     if not report.is_sending or report.blocker or (not for_ms and report.compared in OPEN_STATES):
         return

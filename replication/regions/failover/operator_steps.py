@@ -88,7 +88,7 @@ def promote(
 def check_promotion(
     current: FailoverPlan, buckets: Sequence[str], *, force: bool
 ) -> list[FailoverBucket]:
-    """Return the mirror and the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
+    """Return the mirror and buckets that would move; raise `ControlError` if it cannot begin.
 
     A bucket that was deleted or has another owner is left out, and the plan names it.
     """

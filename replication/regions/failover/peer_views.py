@@ -6,7 +6,6 @@ from typing import Any
 from cluster.peer.serving import Caller, parsing_request, serve
 from replication.log.errors import ControlError
 from replication.regions.failover import (
-    copy_removal_check,
     drill_buckets,
     lag_reports,
     operator_steps,
@@ -15,12 +14,10 @@ from replication.regions.failover import (
 from replication.regions.region_endpoints import (
     DRILL,
     FAILOVER,
-    MIRRORED_BUCKET,
     NODE_REPORTS,
     TAKE_OVER,
     BucketReports,
     DrillStep,
-    MirroredBucket,
     TakeOverRequest,
 )
 
@@ -47,11 +44,6 @@ def take_over(caller: Caller, request: TakeOverRequest) -> dict[str, Any]:
         report_exchange.require_partner(caller.region), request["author"]
     )
     return {}
-
-
-@serve(MIRRORED_BUCKET, {ControlError: 409})
-def mirrored_bucket(caller: Caller, request: MirroredBucket) -> dict[str, Any]:
-    return {"exists": copy_removal_check.exists_for(caller.region, request["bucket"])}
 
 
 @serve(NODE_REPORTS)

@@ -119,6 +119,7 @@ def _summary(region: str) -> RegionSummary:
         bucket_count=inventory.count,
         absent_count=len(inventory.absent),
         absent=tuple(inventory.absent[:NAMES_MAX]),
+        not_needed_count=len(inventory.not_needed),
         copying=tuple(inventory.copying[:NAMES_MAX]),
         other_standbys=tuple(mirror.region for mirror in inventory.overlapping),
         rival_standbys=tuple(mirror_reports.rival_standbys()),

@@ -241,6 +241,11 @@ def _notes(
         yield "The regions do not share users: applications need access keys in both."
     if Share.PEOPLE not in shares:
         yield "The regions do not share people: each admin and operator needs a login in both."
+    if summary.not_needed_count:
+        yield (
+            f'Buckets of {region} that are marked "needs no copy" would be absent here too: '
+            f"{summary.not_needed_count:,}."
+        )
     if others := " and ".join(summary.other_standbys):
         yield (
             f"{region} is also mirrored to {others}. Let only one standby take over: they learn "
