@@ -20,7 +20,7 @@ from replication.regions.failover import (
 from replication.regions.failover.core import Phase
 from replication.regions.rules import rule_writes
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common import cache, clock
+from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket
@@ -56,7 +56,6 @@ class Pair:
     def work(self, *sites):
         for site in sites:
             with self.at(site):
-                cache.forget()
                 add_rules(OTHER[site])
                 report_exchange.exchange_reports(OTHER[site])
                 supervision.advance_failovers(OTHER[site])
