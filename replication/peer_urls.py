@@ -5,6 +5,7 @@ from django.urls import path
 from cluster.peer.serving import routes
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
+from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission
 from replication.regions.mirrors import progress, state_exchange
@@ -32,5 +33,5 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
-    *routes(failover.take_over),
+    *routes(failover.take_over, mirror_digests.handle_digests),
 ]

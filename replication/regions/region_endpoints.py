@@ -169,6 +169,22 @@ class TakeOverRequest(TypedDict):
     author: str
 
 
+class BucketDigests(TypedDict):
+    digests: dict[str, str]
+
+
+class EqualBuckets(TypedDict):
+    equal: list[str]
+
+
+BUCKET_DIGESTS = Endpoint(
+    "POST",
+    "/_cluster/failover/digests",
+    request=json_of(BucketDigests),
+    answer=json_of(EqualBuckets),
+    timeout_seconds=30.0,
+    scopes=_PAIRED,
+)
 # The receiver exchanges reports with the sender twice before it answers.
 TAKE_OVER = Endpoint(
     "POST",

@@ -31,6 +31,7 @@ from replication.regions.copying import (
     copy_removal,
     coverage,
     local_versions,
+    mirror_digests,
     remote_index,
     resending,
 )
@@ -47,7 +48,7 @@ from replication.regions.core.copy_comparison import (
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
-from rs3gw.storage.models import ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
 RECHECK_DELAY_SECONDS = 1.0
@@ -97,7 +98,8 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         return
     if not job.total_objects:
         _count_totals(job, selections)
-    for index, selection in enumerate(selections):
+    is_for_mirror = job.options.get("mirror")
+    for selection in mirror_digests.to_compare(turn, selections) if is_for_mirror else selections:
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
@@ -109,18 +111,15 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
                 break
         else:
             return
-        if index + 1 < len(selections):
-            job.cursor_bucket = selections[index + 1].bucket.name
     turn.finish()
 
 
 def _selections(job: CopyJob) -> Iterator[Selection]:
     by_bucket = rule_index.rules_to(job.region).by_bucket
     remote = local_versions.remote_writers()
-    for name in [job.bucket] if job.bucket else sorted(by_bucket):
-        bucket = selectors.find_bucket(name) if name >= job.cursor_bucket else None
-        if bucket is None:
-            continue
+    served = Bucket.objects.filter(state__in=selectors.SERVED_STATES, name__gte=job.cursor_bucket)
+    for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
+        name = bucket.name
         rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
         if not rules:
             continue

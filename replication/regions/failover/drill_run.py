@@ -82,7 +82,7 @@ class DrillRun:
         missing = [at for key, at in self._written_at.items() if key not in arrived]
         self._wait(self._write_remotely)
         self._begin(
-            "Wait until this region holds writes and has sent the rest",
+            "Wait until this region refuses writes and has sent the rest",
             rpo_seconds=round(failed_at - min(missing, default=failed_at), 3),
             missing_objects=len(missing),
             rto_seconds=round(clock.monotonic() - failed_at, 3),

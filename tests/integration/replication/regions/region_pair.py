@@ -84,6 +84,7 @@ class Regions:
         settings.RS3GW_REGION = name
         settings.RS3GW_DATA_DIR = self._directory / name
         settings.RS3GW_DATA_DIR.mkdir(exist_ok=True)
+        cache.forget()
         identity.load.cache_clear()
         clock_shards.shard_count.cache_clear()
         conf.clear_cache()

@@ -7,7 +7,7 @@ from django.test.utils import CaptureQueriesContext
 from replication.jobs import turns
 from replication.log.errors import ControlError, CreationRefused
 from replication.log.writes import bucket_writes
-from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion, SiteReport
+from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationRegion, SiteReport
 from replication.regions import mirror_terms, share_agreements
 from replication.regions.failover import (
     main_sites,
@@ -18,6 +18,7 @@ from replication.regions.failover import (
     takeover_plan,
 )
 from replication.regions.failover.core import Phase
+from replication.regions.region_endpoints import COPIES
 from replication.regions.rules import rule_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
@@ -207,3 +208,16 @@ def test_exchange_and_plan_cost_the_same_with_more_buckets(pair):
     assert cost() <= before + 5
     assert Bucket.objects.count() == 21
     assert len(SiteReport.objects.get().buckets) == 1
+
+
+def test_comparison_repairs_one_bucket_without_a_request_for_each_of_the_others(pair):
+    for number in range(5):
+        pair.create(EAST, f"equal-{number}")
+    pair.work(EAST)
+    put(selectors.get_bucket("photos"), "missed")
+    Lane.objects.update(cursor=10**6)
+    pair.regions.requests.clear()
+    pair.promote(WEST)
+    pair.work(EAST)
+    assert pair.contents(WEST)["photos"] == {"first", "missed"}
+    assert pair.regions.requests.count(COPIES.path) <= 2

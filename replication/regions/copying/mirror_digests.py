@@ -1,0 +1,114 @@
+"""Finds the small buckets of a mirror that are equal in both regions, many with one request.
+
+Equal digests let a comparison skip a bucket. Any other bucket is compared key by key.
+"""
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.rpc import call
+from replication.core.setting_table import SETTINGS, Standby
+from replication.jobs.turns import Turn
+from replication.log.sending import event_transport
+from replication.log.writes.bucket_writes import setting_scope
+from replication.models import CopyJob, RefusedBucket, Register, ReplicationRegion
+from replication.regions import mirror_terms
+from replication.regions.copying.local_versions import Selection
+from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
+from replication.regions.sending import region_routes
+from rs3gw.common import database
+from rs3gw.storage.core.placing import is_removed
+from rs3gw.storage.models import Bucket, ObjectVersion
+from rs3gw.storage.selectors import SERVED_STATES
+
+BUCKETS_MAX = 200
+ROWS_MAX = 10_000
+QUERIES_MAX = 20
+_COPIED_SETTINGS = [name for name, one in SETTINGS.items() if one.standby is not Standby.OWN]
+_ATTRIBUTES = (
+    "SELECT v.bucket_id, a.actor, a.seq, a.name, a.set_actor, a.set_seq "
+    "FROM storage_objectversion v "
+    "JOIN storage_versionattribute a ON a.actor = v.actor AND a.seq = v.seq "
+    "WHERE v.bucket_id IN ({buckets}) AND a.name <> 'tier'"
+)
+
+
+def to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator[Selection]:
+    """Yield the buckets of a mirror that may differ, except those that the region refuses.
+
+    Raises:
+        PeerError: The region stopped answering.
+    """
+    job = turn.job
+    mirror = mirror_terms.active_with(job.region)
+    refused = set(RefusedBucket.objects.filter(region=job.region).values_list("bucket", flat=True))
+    wanted = [
+        one
+        for one in selections
+        if mirror and mirror_terms.has_bucket(mirror, one.bucket) and one.bucket.name not in refused
+    ]
+    for start in range(0, len(wanted), BUCKETS_MAX):
+        page = wanted[start : start + BUCKETS_MAX]
+        digests, counts = _digests([one.bucket for one in page])
+        equal = _ask(job.region, digests) if digests else set()
+        for one in page:
+            if one.bucket.name in equal:
+                job.done_objects += counts[one.bucket.name]
+            else:
+                yield one
+        turn.save()
+
+
+def _ask(region: str, digests: dict[str, str]) -> set[str]:
+    destination = region_routes.destination_of(ReplicationRegion.objects.get(name=region))
+    client = event_transport.reachable_client(destination)
+    answer = call(client, BUCKET_DIGESTS, BucketDigests(digests=digests))
+    return set(answer["equal"]) & digests.keys()
+
+
+@serve(BUCKET_DIGESTS)
+def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
+    theirs, mirror = request["digests"], mirror_terms.active_with(caller.region)
+    with parsing_request():
+        if len(theirs) > BUCKETS_MAX:
+            raise ValueError(f"more than {BUCKETS_MAX} buckets")
+        named = list(Bucket.objects.filter(name__in=list(theirs), state__in=SERVED_STATES))
+    ours, _ = _digests([one for one in named if mirror and mirror_terms.has_bucket(mirror, one)])
+    return {"equal": [name for name, digest in ours.items() if digest == theirs[name]]}
+
+
+def _digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
+    """Return the digest and the number of versions of each small bucket, by name."""
+    facts = _versions(sorted(bucket.pk for bucket in buckets))
+    small = [bucket for bucket in buckets if bucket.pk in facts]
+    if not small:
+        return {}, {}
+    counts = {bucket.name: len(facts[bucket.pk]) for bucket in small}
+    statement = _ATTRIBUTES.format(buckets=", ".join(["%s"] * len(facts)))
+    for bucket_id, *values in database.fetch_all(statement, list(facts)):
+        facts[bucket_id].append(repr(values))
+    scopes = {setting_scope(bucket): bucket.pk for bucket in small}
+    settings = Register.objects.filter(scope__in=list(scopes), name__in=_COPIED_SETTINGS)
+    for scope, *values in settings.values_list("scope", "name", "actor", "seq"):
+        facts[scopes[scope]].append(repr(values))
+    texts = {one.name: repr((one.incarnation, sorted(facts[one.pk]))) for one in small}
+    return {name: hashlib.sha256(text.encode()).hexdigest() for name, text in texts.items()}, counts
+
+
+def _versions(bucket_ids: list[int]) -> dict[int, list[str]]:
+    """Return a line for each version, by bucket; leave out the buckets that have too many."""
+    complete: dict[int, list[str]] = {}
+    columns = ("bucket_id", "placing", "key", "version_id", "actor", "seq", "state")
+    for _ in range(QUERIES_MAX):
+        versions = ObjectVersion.objects.filter(bucket_id__in=bucket_ids).order_by("bucket_id")
+        rows, lines = list(versions.values_list(*columns)[:ROWS_MAX]), defaultdict(list)
+        for bucket_id, placing, *values in rows:
+            lines[bucket_id].append(repr([*values, is_removed(placing)]))
+        if len(rows) < ROWS_MAX:
+            return complete | {one: lines[one] for one in bucket_ids}
+        cut_off = rows[-1][0]
+        complete |= {one: lines[one] for one in bucket_ids if one < cut_off}
+        bucket_ids = [one for one in bucket_ids if one > cut_off]
+    return complete
