@@ -3,7 +3,7 @@ from django.db import migrations, models
 
 class Migration(migrations.Migration):
     dependencies = [
-        ("replication", "0026_many_rules"),
+        ('replication', '0027_mirror_rules'),
     ]
 
     operations = [
