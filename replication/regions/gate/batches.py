@@ -136,7 +136,8 @@ class Gate:
         is_of_mirror = mirror is not None and mirror_changes.has_bucket(mirror, decision)
         if protecting := mirror_changes.protecting_mirror(event, decision, self._region):
             self._protective[event.actor, event.seq] = protecting
-        if is_of_mirror and is_marked:
+        if mirror and is_of_mirror and is_marked:
+            event = mirror_changes.after_own_setting(event, decision.bucket, mirror)
             return self._accept_from_mirror(mirror_changes.addressed_to(event, decision))
         if is_local_only:
             return Refusal("superseded")

@@ -14,6 +14,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state
 from replication.log.notification_hooks import NOTIFY
 from replication.log.writes import bucket_writes
+from replication.models import AppliedActor
 from replication.regions import mirror_terms
 from replication.regions.delete_guard import delete_counts
 from replication.regions.delete_guard.core import limits_from_json
@@ -70,6 +71,20 @@ def addressed_to(event: ReplicationEvent, admitted: Admitted) -> ReplicationEven
         if not is_new and not is_stale:
             incarnation = str(bucket.incarnation)
     return replace(event, bucket_incarnation=incarnation)
+
+
+def after_own_setting(
+    event: ReplicationEvent, bucket: Bucket | None, mirror: Mirror
+) -> ReplicationEvent:
+    """Return a setting of the origin with a time that wins over one set here before the mirror."""
+    since_hlc = hlc.pack(mirror.since_ms)
+    if bucket is None or mirror.origin != mirror.region or event.hlc >= since_hlc:
+        return event
+    stored = held_changes.setting_register(bucket, setting_of(event))
+    if stored is None or not event.hlc <= stored.hlc < since_hlc:
+        return event
+    is_own = not AppliedActor.objects.filter(actor=stored.actor, is_remote=True).exists()
+    return replace(event, hlc=stored.hlc + 1) if is_own else event
 
 
 def protecting_mirror(event: ReplicationEvent, admitted: Admitted, region: str) -> Mirror | None:

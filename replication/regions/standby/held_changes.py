@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Max
-
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_state, registers, write_holds
 from replication.log.writes.bucket_writes import setting_scope
@@ -121,9 +119,14 @@ def _name(bucket: Bucket, kind: str) -> str:
 
 def setting_hlc(bucket: Bucket, name: str) -> int:
     """Return the time of the change that a bucket's setting has its value from; 0 if none."""
+    register = setting_register(bucket, name)
+    return register.hlc if register else 0
+
+
+def setting_register(bucket: Bucket, name: str) -> Register | None:
+    """Return the register that decides a bucket's setting, even if it unsets it."""
     scopes = list(map(setting_scope, bucket_state.undeleted_generations(bucket)))
-    found = Register.objects.filter(scope__in=scopes, name=name)
-    return found.aggregate(newest=Max("hlc"))["newest"] or 0
+    return Register.objects.filter(scope__in=scopes, name=name).order_by("hlc", "actor").last()
 
 
 def created_hlc(bucket: Bucket) -> int:

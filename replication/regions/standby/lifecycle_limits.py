@@ -5,17 +5,32 @@ get around that limit by running here.
 """
 
 from functools import cached_property
+from typing import NamedTuple
 
-from replication.log import bucket_state
-from replication.log.writes.bucket_writes import setting_scope
+from django.conf import settings
+
 from replication.models import AppliedActor, DeleteHold, HoldState, Register
 from replication.regions import mirror_terms
 from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import APPROVED, DELETION, LIFECYCLE
+from rs3gw.common import hlc
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+
+FOR_COPY = (
+    "Run the lifecycle rules that were set here before the mirror began. Their deletes now reach "
+    "the original too."
+)
+
+
+class _Rules(NamedTuple):
+    """A setting that deletes; `is_for_copy` if it was set here for a copy, before its mirror."""
+
+    register: Register
+    region: str
+    is_for_copy: bool
 
 
 class ExpiryLimit:
@@ -38,18 +53,22 @@ class ExpiryLimit:
         """Return whether a version may be deleted, and count it."""
         if self.is_stopped or entry.hlc < self._keeps_until_hlc:
             return False
-        if self._source is None or not self._allowed or self._deleted < self._allowed:
-            self._deleted += 1
-            return True
-        rules, region = self._source
-        description = (
-            f"Let its lifecycle rules delete more than {self._allowed:,} objects or versions at a "
-            "time. They are stopped."
-        )
-        details = {"region": region, "author": rules.author, "description": description}
-        held_changes.store(self._bucket, LIFECYCLE, rules.hlc, details)
+        if self._source is not None and self._source.is_for_copy:
+            self._stop(self._source, FOR_COPY)
+        elif self._source is not None and 0 < self._allowed <= self._deleted:
+            description = (
+                f"Let its lifecycle rules delete more than {self._allowed:,} objects or versions "
+                "at a time. They are stopped."
+            )
+            self._stop(self._source, description)
+        self._deleted += 1
+        return not self.is_stopped
+
+    def _stop(self, rules: _Rules, description: str) -> None:
+        author = rules.register.author
+        details = {"region": rules.region, "author": author, "description": description}
+        held_changes.store(self._bucket, LIFECYCLE, rules.register.hlc, details)
         self.is_stopped = True
-        return False
 
     @cached_property
     def _allowed(self) -> int:
@@ -63,7 +82,7 @@ class ExpiryLimit:
     def _waits_for_admin(self) -> bool:
         if self._source is None:
             return False
-        rules, region = self._source
+        rules, region, _ = self._source
         held = held_changes.read(self._bucket, LIFECYCLE)
         if held is not None and held["hlc"] >= rules.hlc:
             return True
@@ -71,18 +90,20 @@ class ExpiryLimit:
         return holds.filter(state=HoldState.HELD, is_outgoing=False).exists()
 
 
-def _unapproved_rules(bucket: Bucket) -> tuple[Register, str] | None:
-    """Return the newest setting that deletes and came from another region, and that region."""
+def _unapproved_rules(bucket: Bucket) -> _Rules | None:
+    """Return the newest setting that deletes, and that needs an approval to do so freely."""
     names = ["lifecycle", *(["history"] * History.from_text(bucket.history).delete_older)]
-    scopes = list(map(setting_scope, bucket_state.undeleted_generations(bucket)))
-    found = Register.objects.filter(scope__in=scopes, name__in=names).order_by("hlc")
-    in_effect = {row.name: row for row in found}
+    found = filter(None, (held_changes.setting_register(bucket, name) for name in names))
     held = held_changes.read(bucket, LIFECYCLE)
     approved_hlc = held["hlc"] if held and held["state"] == APPROVED else 0
-    for row in sorted(in_effect.values(), key=lambda row: -row.hlc):
+    for row in sorted(found, key=lambda row: -row.hlc):
+        if row.is_deleted or row.hlc <= approved_hlc:
+            continue
         writer = AppliedActor.objects.filter(actor=row.actor, is_remote=True).first()
-        if writer is not None and not row.is_deleted and row.hlc > approved_hlc:
-            # Ending the mirror must not lift the limit.
-            mirrors = mirror_terms.ever_with(writer.region)
-            return (row, writer.region) if mirrors or mirror_terms.active() else None
+        # Ending the mirror must not lift the limit.
+        if writer and (mirror_terms.active() or mirror_terms.ever_with(writer.region)):
+            return _Rules(row, writer.region, is_for_copy=False)
+        accepted = (one for one in mirror_terms.mirrors_of(bucket) if one.origin == one.region)
+        if not writer and any(row.hlc < hlc.pack(one.since_ms) for one in accepted):
+            return _Rules(row, settings.RS3GW_REGION, is_for_copy=True)
     return None

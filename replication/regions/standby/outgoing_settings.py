@@ -45,8 +45,10 @@ def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
         return True
     # The log may reach back further than the mirror. The standby starts with the present state.
     scope, name = f"bucket:{event.bucket_incarnation}", str(event.payload.get("name", ""))
-    is_deletion = event.kind == EventKind.DELETE_BUCKET
-    return not is_deletion and registers.hlc_of(scope, name) <= event.hlc
+    if event.kind == EventKind.DELETE_BUCKET or mirror.origin != settings.RS3GW_REGION:
+        # What was set for a copy before the mirror was not meant for its original.
+        return False
+    return registers.hlc_of(scope, name) <= event.hlc
 
 
 def reset_earlier_settings(bucket: Bucket) -> None:

@@ -325,6 +325,21 @@ def test_lifecycle_of_the_other_region_stops_at_the_safety_limit(mirrored):
         assert (texts("photos"), waiting()) == ({}, [])
 
 
+def test_lifecycle_set_for_a_copy_before_the_mirror_does_not_reach_the_original(regions, bucket):
+    add_rule(WEST)
+    put(photos(), "kept")
+    deliver(WEST)
+    with regions.at(WEST):
+        write("lifecycle", EXPIRE)
+    start_mirror(regions)
+    switch_to_west(regions)
+    with regions.at(WEST):
+        expire()
+        deliver(EAST)
+        assert waiting() == ["lifecycle"]
+    assert (stored(), texts("photos").keys()) == ({}, {"kept"})
+
+
 def delete_original_but_not_its_object():
     put(photos(), "old")
     deliver(WEST)
