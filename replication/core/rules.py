@@ -280,5 +280,8 @@ def may_select_more(former: Rule | None, rule: Rule) -> bool:
         return False
     if former is None or not former.is_enabled or rule.since_hlc < former.since_hlc:
         return True
+    if rule.is_mirror and not former.is_mirror:
+        # A mirror also sends the settings that other rules leave in their region.
+        return True
     # A pause does not change the selection.
     return replace(former, is_paused=rule.is_paused).selection() != rule.selection()
