@@ -22,6 +22,7 @@ from rs3gw.config.core.document import (
     read_document,
     write_document,
 )
+from rs3gw.config.core.mirrored_objects import keep_fields, without_unnamed
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
 from rs3gw.config.sections.section import SECRET, TOKEN
@@ -72,6 +73,10 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
     wanted = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
     current = _current_document()
+    mirrored = {name: _SECTIONS[name].mirrored() for name in wanted}
+    wanted, of_mirrors = keep_fields(current, wanted, mirrored)
+    if is_pruning:
+        current = without_unnamed(current, wanted, mirrored)
     result = make_plan(current, wanted, KINDS, is_pruning=is_pruning, homes=homes)
     if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
@@ -79,7 +84,8 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
             for change in incomplete
         )
     of_policies = policy_review.check_changes(result.changes)
-    return replace(result, warnings=(*_no_effect_warnings(current, wanted, result), *of_policies))
+    without_effect = _no_effect_warnings(current, wanted, result)
+    return replace(result, warnings=(*without_effect, *of_policies, *of_mirrors))
 
 
 def _no_effect_warnings(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:

@@ -155,6 +155,7 @@ CHAPTERS = {
             "admin:mirrors",
             "Keep a copy of everything in another region.",
             keywords="site replication standby two sites disaster recovery dr multisite",
+            permission="replication.change_replicationregion",
         ),
         Page(
             "Rules",
@@ -381,6 +382,18 @@ ACTIONS = (
         "admin:replication_bucketreplicationconfig_add",
         keywords="replication replicate copy a bucket",
         permission="replication.add_bucketreplicationconfig",
+    ),
+    Page(
+        "Mirror this region",
+        "admin:mirror-new",
+        keywords="new site replication standby offer",
+        permission="replication.change_replicationregion",
+    ),
+    Page(
+        "Keep a copy of another region",
+        "admin:mirror-join",
+        keywords="mirror token join accept standby",
+        permission="replication.change_replicationregion",
     ),
     Page(
         "New user with a key",

@@ -22,7 +22,7 @@ from rs3gw.common.private_file import write_durably
 from rs3gw.common.text_files import BOM, UnreadableFile, decode_text, read_text
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
-from rs3gw.remote.operations import COMPLETION_VARIABLE, OPERATIONS, URL, Operation
+from rs3gw.remote.operations import COMPLETION_VARIABLE, OPERATIONS, OPTIONS, URL, Operation
 from rs3gw.remote.spelling import NO_VALUE, SubcommandGroup, Switch, SwitchCommand
 
 ROWS = 1000
@@ -211,8 +211,7 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
         response = client.send("GET", path, query=fields)
     else:
         response = client.send(operation.method, path, body=fields)
-    special = {"trace": printing.trace, "explain": printing.explanation}
-    _print(response, special.get(operation.command, printing.field_lines))
+    _print(response, printing.BY_COMMAND.get(operation.command, printing.field_lines))
 
 
 def _rows_in(response: Any, name: str) -> Any:
@@ -223,10 +222,16 @@ def _flag(field: str) -> str:
     return "--" + field.replace("_", "-")
 
 
+def _argument(field: str) -> click.Argument:
+    # An argument and an option of the same name, such as --token, would share their value.
+    name = f"{field}_" if _flag(field) in OPTIONS else field
+    return click.Argument([name], metavar=field.upper())
+
+
 def _command(operation: Operation, name: str) -> click.Command:
     """Return the command of an operation, or a group if other commands begin with it."""
     params = [
-        *(click.Argument([field]) for field in [*operation.in_path(), *operation.needs.split()]),
+        *map(_argument, [*operation.in_path(), *operation.needs.split()]),
         *(click.Argument([field], required=False) for field in operation.optional.split()),
         *(
             click.Option([_flag(option)], type=_parse_count if option == "limit" else None)
@@ -240,7 +245,7 @@ def _command(operation: Operation, name: str) -> click.Command:
 
     def run(**given: Any) -> None:
         if not click.get_current_context().invoked_subcommand:
-            _run(operation, given)
+            _run(operation, {name.rstrip("_"): value for name, value in given.items()})
 
     more: dict[str, Any] = {"callback": run, "params": params, "help": operation.help}
     if any(other.command.startswith(f"{operation.command} ") for other in OPERATIONS):

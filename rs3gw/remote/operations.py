@@ -69,6 +69,7 @@ _PAUSE = {
     "resume": "Resume, and send the changes that waited.",
 }
 _GRANT = "/api/grants/{region}/{account}/"
+_MIRROR = "/api/mirrors/{region}"
 _CLASSES = "/api/storage-classes/"
 _CLASS = _CLASSES + "{name}/"
 
@@ -165,6 +166,38 @@ OPERATIONS: Sequence[Operation] = (
         takes="until reason",
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
+    Operation("mirror", "GET", "/api/mirrors/", "Show the mirrors of this region, and offers."),
+    Operation("mirror show", "GET", _MIRROR, "Show a mirror and the progress of its buckets."),
+    Operation(
+        "mirror invite", "POST", "/api/mirrors/invite",
+        "Print the command with which a new region pairs and keeps a copy of this one.",
+        takes="include exclude writes expires_seconds",
+    ),
+    Operation(
+        "mirror join", "POST", "/api/mirrors/join",
+        "Pair with the region that made a token, and accept its mirror.",
+        needs="token",
+    ),
+    Operation(
+        "mirror offer", "POST", "/api/mirrors/", "Offer a paired region to keep a copy of this.",
+        needs="region",
+        takes="include exclude writes",
+    ),
+    Operation(
+        "mirror accept", "POST", f"{_MIRROR}/accept",
+        "Keep a copy of that region; its accounts and admins get access here.",
+        takes="offer_id",
+    ),
+    Operation("mirror decline", "POST", f"{_MIRROR}/decline", "Decline or withdraw an offer."),
+    Operation(
+        "mirror change", "PATCH", _MIRROR, "Change the terms; wider ones need a new accept.",
+        takes="include exclude writes",
+    ),
+    Operation(
+        "mirror leave-out", "POST", f"{_MIRROR}/leave-out", "Stop copying a bucket.",
+        needs="bucket",
+    ),
+    Operation("mirror end", "DELETE", _MIRROR, "End a mirror; copies stay and take writes."),
     Operation(
         "failover", "GET", "/api/failover", "Show main regions, and what a fail-over would lose.",
         takes="other_region buckets",
@@ -355,7 +388,9 @@ URL = "RS3GW_URL"
 OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
 WITHOUT_OPERATION = frozenset({"api", "completion", "config", "login", "routes"})
 # These are management commands too: without an address they run on this machine's node.
-ALSO_LOCAL = frozenset({"alerts", "config", "conflicts", "drill", "failover", "jobs", "trace"})
+ALSO_LOCAL = frozenset(
+    {"alerts", "config", "conflicts", "drill", "failover", "jobs", "mirror", "trace"}
+)
 COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OPERATIONS}
 
 

@@ -1,9 +1,10 @@
 """Prints responses of the REST API for people."""
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+NAMES_SHOWN = 10
 MARKS = {"create": "+", "change": "~", "delete": "-"}
 
 
@@ -59,6 +60,46 @@ def explanation(response: Mapping[str, Any]) -> Iterator[str]:
         yield from (f"  {format_cell(line)}" for line in [*one["mismatches"], one["text"]])
 
 
+def mirrors(response: Mapping[str, Any]) -> Iterator[str]:
+    for one in response["results"]:
+        yield from mirror(one)
+    if not response["results"]:
+        yield "This region has no mirror. To set one up with a new region: rs3gw mirror invite"
+        yield "With a paired region: rs3gw mirror offer REGION"
+
+
+def mirror(response: Mapping[str, Any]) -> Iterator[str]:
+    """Return the state and terms of a mirror, its progress, and the next step."""
+    buckets, offer = response["buckets"], response["offer"]
+    lines = [
+        f"Mirror with {response['region']}: {response['state']}. "
+        f"The main region is {response['main_region']}.",
+        f"  Terms: {_mirror_terms(response)}",
+    ]
+    if offer and response["state"] == "active":
+        lines.append(f"  Offered: {_mirror_terms(offer)}")
+    lines.append(f"  Buckets: {buckets['copied']['count']} of {buckets['covered']['count']} copied")
+    for name in ("waiting", "left_out", "adopted"):
+        if count := buckets[name]["count"]:
+            names = ", ".join(buckets[name]["names"][:NAMES_SHOWN])
+            more = ", ..." if names and count > NAMES_SHOWN else ""
+            lines.append(f"  {name.replace('_', ' ').capitalize()} ({count}): {names or '-'}{more}")
+    lines += [f"  Not copied, {name}: {reason}" for name, reason in buckets["reasons"].items()]
+    yield from map(format_cell, filter(None, [*lines, response["problem"], response["next_step"]]))
+
+
+def _mirror_terms(terms: Mapping[str, Any]) -> str:
+    covered = ", ".join(terms["include"]) or "all buckets"
+    but = f" except {', '.join(terms['exclude'])}" if terms["exclude"] else ""
+    writes = "both regions take" if terms["writes"] == "both" else "only the main region takes"
+    return f"{covered}{but}; {writes} writes; accounts and people are shared"
+
+
+def mirror_invitation(response: Mapping[str, Any]) -> Iterator[str]:
+    yield "Run this on a node of the region that is to keep the copy. It works once."
+    yield format_cell(response["command"])
+
+
 def plan(response: Mapping[str, Any]) -> Iterator[str]:
     """Return what a configuration changes, object by object."""
     for change in response["changes"]:
@@ -95,3 +136,17 @@ def _field(row: Any, path: str) -> Any:
     for name in path.split("."):
         row = row.get(name) if isinstance(row, Mapping) else None
     return row
+
+
+# The commands whose responses are not printed field by field.
+BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
+    "trace": trace,
+    "explain": explanation,
+    "mirror": mirrors,
+    "mirror invite": mirror_invitation,
+    "mirror decline": lambda response: [f"Done. {response['problem']}".strip()],
+    **{
+        f"mirror {step}": mirror
+        for step in ("show", "join", "offer", "accept", "change", "leave-out")
+    },
+}

@@ -128,6 +128,12 @@ def check_versioning(bucket: Bucket, status: str) -> None:
     rules = selectors.rules_of(bucket.name)
     # A bucket that never had versions may have rules, too.
     if rules and bucket.versioning == "Enabled":
+        if mirrored := next((rule for rule in rules if rule.is_mirror), None):
+            raise S3Error(
+                "InvalidBucketState",
+                f"This bucket is mirrored to {mirrored.region}, so its versioning cannot be "
+                "suspended. An admin must leave it out of the mirror first.",
+            )
         names = ", ".join(rule.name for rule in rules)
         raise S3Error(
             "InvalidBucketState",

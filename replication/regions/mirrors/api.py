@@ -48,7 +48,7 @@ class PatternsField(serializers.ListField):
     child = serializers.CharField(allow_blank=True)
 
     def to_internal_value(self, data: Any) -> list[Any]:
-        # The command line sends `a,b`.
+        # The command line sends `a,b`, and nothing for none.
         texts = super().to_internal_value([data] if isinstance(data, str) else data)
         return [name.strip() for text in texts for name in text.split(",") if name.strip()]
 

@@ -17,8 +17,10 @@ from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.mirrors import core, mirror_states, preconditions
 from replication.regions.mirrors.core import State
 from replication.regions.sending import region_routes
+from rs3gw.audit import services as audit
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import audit_trail
 
 logger = logging.getLogger(__name__)
 REFUSAL_CHARS_MAX = 500
@@ -66,8 +68,22 @@ def merge_state(region: str, theirs: State) -> str:
     heard = replace(theirs, offer=None) if refusal else theirs
     merged = core.merge(ours, heard, own=own, region=region, now_ms=clock.now_ms())
     if merged != ours:
-        mirror_states.save(region, ours, merged, author=f"region {region}")
+        author = f"region {region}"
+        with audit_trail.collect_changes() as changes:
+            mirror_states.save(region, ours, merged, author=author)
+        action = _describe_change(ours, merged)
+        audit.record(audit.Action(who=author, via="api", action=action, changes=changes))
     return refusal
+
+
+def _describe_change(before: State, after: State) -> str:
+    """Return what the other region has done, for the audit log."""
+    if before.mirror and not after.mirror:
+        return "ended the mirror"
+    if after.mirror and after.mirror != before.mirror:
+        is_accepted = before.mirror is None or before.mirror.offer_id != after.mirror.offer_id
+        return "accepted the mirror" if is_accepted else "narrowed the mirror"
+    return "offered a mirror" if after.open_offer else "declined or withdrew the offer of a mirror"
 
 
 def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:

@@ -6,6 +6,7 @@ from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
 from rs3gw.config.sections.grants import GRANTS
 from rs3gw.config.sections.keys import ACCESS_KEYS
+from rs3gw.config.sections.mirrors import MIRRORS
 from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
 from rs3gw.config.sections.openings import OPENINGS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
@@ -25,6 +26,7 @@ SECTIONS = (
     OPENINGS,
     GRANTS,
     RULES,
+    MIRRORS,
     BANDWIDTH,
     DRILLS,
     STORAGE_CLASSES,

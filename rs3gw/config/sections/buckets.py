@@ -8,8 +8,11 @@ import json
 from contextlib import suppress
 from typing import Any
 
+from django.conf import settings
+
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
+from replication.regions import mirror_terms
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import BadField, Fields, SectionSchema, coerce_fields
 from rs3gw.config.core.plan import Action, Change
@@ -180,6 +183,15 @@ def _save(change: Change, author: str) -> None:
             setting.save(selectors.get_bucket(change.name), change.after, author)
 
 
+def _mirrored() -> dict[str, tuple[()]]:
+    """Return the copies that a mirror has brought here."""
+    if not mirror_terms.active():
+        return {}
+    served = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
+    copies = served.exclude(region=settings.RS3GW_REGION)
+    return {bucket.name: () for bucket in copies if mirror_terms.mirrors_of(bucket)}
+
+
 BUCKETS = Section(
     kind=SectionSchema(
         section="buckets",
@@ -193,6 +205,7 @@ BUCKETS = Section(
     ),
     permission="storage.change_bucket",
     read=_read,
+    mirrored=_mirrored,
     save=_save,
     remove=lambda name, _: bucket_writes.delete_bucket(bucket=selectors.get_bucket(name)),
 )

@@ -6,7 +6,8 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit, PriorityClass, Rule
 from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import rule_writes
+from replication.regions.core.mirror_rule_checks import is_made_by_mirror
+from replication.regions.rules import mirror_guard, rule_writes
 from replication.regions.transforms.core.event_rewriting import check_rule
 from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
@@ -14,6 +15,10 @@ from rs3gw.config.sections.section import Section, check_fields, to_json_value
 
 _OPTIONS = tuple(name for name in OPTION_NAMES if name != "is_paused")
 _COPIES_EXISTING = "copies_existing"
+_SET_BY_MIRROR = (
+    *("is_enabled", "delete_markers", "version_deletes", "replica_changes"),
+    *("forwards", "encryption", _COPIES_EXISTING),
+)
 _ROWS = BucketReplicationConfig.objects.select_related("region")
 
 
@@ -52,7 +57,14 @@ def _check(name: str, fields: Fields) -> Fields:
 
 
 def _read() -> dict[str, Fields]:
-    return {row.name: _fields_of(row.to_rule()) for row in _ROWS.filter(home="")}
+    rules = (row.to_rule() for row in _ROWS.filter(home=""))
+    return {rule.name: _fields_of(rule) for rule in rules if not is_made_by_mirror(rule)}
+
+
+def _mirrored() -> dict[str, tuple[str, ...]]:
+    rules = (row.to_rule() for row in _ROWS.filter(is_mirror=True))
+    taken_in = (rule for rule in rules if not is_made_by_mirror(rule))
+    return {rule.name: _SET_BY_MIRROR for rule in taken_in if mirror_guard.is_protected(rule)}
 
 
 def _save(change: Change, author: str) -> None:
@@ -91,5 +103,6 @@ RULES = Section(
     remove=lambda name, author: rule_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
     orphaned=lambda: {row.name for row in _ROWS.all() if rule_writes.bucket_status(row).is_lost},
     bound_to=_bound_bucket_and_owner,
+    mirrored=_mirrored,
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

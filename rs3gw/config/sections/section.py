@@ -34,6 +34,8 @@ class Section:
             elsewhere they would apply to any bucket of that name.
         bound_to: Takes a planned change, or None, with the name of an existing object. Returns the
             bucket and the owner that the object is still tied to afterwards, if there is one.
+        mirrored: Returns the objects that a mirror keeps, each with the fields that it decides.
+            They are not pruned, and a file does not change those fields.
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
@@ -45,6 +47,7 @@ class Section:
     homes: Callable[[], Mapping[str, str]] = dict
     orphaned: Callable[[], Collection[str]] = tuple
     bound_to: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None
+    mirrored: Callable[[], Mapping[str, Collection[str]]] = dict
     needs_secret: Callable[[Fields], bool] = lambda fields: True
 
 

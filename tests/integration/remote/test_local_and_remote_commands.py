@@ -79,6 +79,7 @@ PROMOTE = "/api/failover/promote"
         ("failover --buckets a,cancel", "/api/failover", {"buckets": "a,cancel"}),
         ("drill --other-region eu stop", "/api/drills/stop", {"other_region": "eu"}),
         ("alerts test mail", "/api/alert-channels/mail/test/", {}),
+        ("mirror join pair-1 --json", "/api/mirrors/join", {"token": "pair-1"}),
         ("alerts --test=mail", "/api/alert-channels/mail/test/", {}),
         ("conflicts", "/api/conflicts/", {"limit": 1000}),
         (

@@ -1,0 +1,226 @@
+"""The pages that set up, accept, change and end mirrors."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.contrib import admin, messages
+from django.contrib.auth.decorators import permission_required
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.urls import reverse
+
+from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
+from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
+from replication.regions.mirrors import core, mirror_states, mirror_steps, preconditions, progress
+from replication.regions.mirrors.api import PERMISSION
+from replication.regions.mirrors.progress import MirrorStatus, NoSuchMirror
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.pages import errors_as_messages, page, respond
+
+admins_only = permission_required(PERMISSION, raise_exception=True)
+NAMES_SHOWN = 20
+# No region can have this name.
+NEW_REGION = "(new)"
+
+
+class PatternsField(forms.CharField):
+    def __init__(self, **options: Any) -> None:
+        super().__init__(required=False, **options)
+
+    def prepare_value(self, value: Any) -> Any:
+        return ", ".join(value) if isinstance(value, list | tuple) else value
+
+    def clean(self, value: Any) -> tuple[str, ...]:
+        try:
+            return core.make_terms(re.findall(r"[^\s,]+", super().clean(value))).include
+        except ValueError as error:
+            raise forms.ValidationError(f"{str(error)[0].upper()}{str(error)[1:]}.") from None
+
+
+class TermsForm(forms.Form):
+    writes = forms.ChoiceField(
+        label="Which region takes writes?",
+        choices=[
+            (WRITES_MAIN, "Only the main region. The other is a read-only standby."),
+            (WRITES_BOTH, "Both. If both change one object, its conflict strategy decides."),
+        ],
+        initial=WRITES_MAIN,
+        widget=forms.RadioSelect,
+    )
+    include = PatternsField(
+        label="Only these buckets", help_text="Names or patterns, such as prod-*. Empty: all."
+    )
+    exclude = PatternsField(
+        label="Leave out these buckets", help_text="Names or patterns, such as tmp-*, scratch."
+    )
+
+
+class OfferForm(TermsForm):
+    region = forms.ChoiceField(label="Which region keeps the copy?", widget=forms.RadioSelect)
+    field_order = ["region"]
+
+
+class TokenForm(forms.Form):
+    token = forms.CharField(
+        max_length=TOKEN_CHARS_MAX + 100,
+        help_text="Make it on the page Mirrors of the region that has the data.",
+        widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
+    )
+
+    def clean_token(self) -> str:
+        # The whole command may have been pasted.
+        return str(self.cleaned_data["token"].split()[-1])
+
+
+@page("mirrors/", "mirrors")
+@admins_only
+def overview(request: HttpRequest) -> HttpResponse:
+    found = progress.statuses()
+    context = {
+        "title": "Mirrors",
+        "own": settings.RS3GW_REGION,
+        "mirrors": [_with_rows(status) for status in found],
+        "is_standby": any(status.origin == status.region for status in found),
+    }
+    return respond(request, "replication/mirrors.html", context, live=["mirrors"])
+
+
+def _with_rows(status: MirrorStatus) -> dict[str, Any]:
+    reasons = list(status.buckets.reasons.items())
+    return {
+        "status": status,
+        "reasons": reasons[:NAMES_SHOWN],
+        "more_reasons": max(0, len(reasons) - NAMES_SHOWN),
+    }
+
+
+@page("mirrors/new/", "mirror-new")
+@admins_only
+def new(request: HttpRequest) -> HttpResponse:
+    busy = {name for name, state in mirror_states.read_all().items() if state.mirror}
+    choices = [(name, name) for name in preconditions.paired_regions() if name not in busy]
+    choices.append((NEW_REGION, "A region that is not connected yet. You get a token for it."))
+    form: Any = OfferForm(request.POST or None, initial={"region": choices[0][0]})
+    form.fields["region"].choices = choices
+
+    def save(*, region: str, author: str, **fields: Any) -> HttpResponse | None:
+        terms = mirror_steps.checked_terms(**fields)
+        if region == NEW_REGION:
+            return _token_page(request, mirror_steps.invite(terms, author=author))
+        _report(request, "Made the offer.", mirror_steps.offer(region, terms, author=author))
+        return None
+
+    context = {"title": "Mirror this region", "button": "Offer the mirror", "is_new": True}
+    return _form_page(request, form, save, context, "replication/mirror_terms.html")
+
+
+def _token_page(request: HttpRequest, invitation: mirror_steps.MirrorInvitation) -> HttpResponse:
+    context = {
+        "title": "Continue in the other region",
+        "intro": (
+            "In the admin of the other region, open Mirrors, choose “Enter a token” and paste "
+            "this token. It works once, within 24 hours."
+        ),
+        "values": [("Token", invitation.token), ("Or run on a node there", invitation.command)],
+        "continue_url": reverse("admin:mirrors"),
+    }
+    return secret_page(request, admin.site, context)
+
+
+@page("mirrors/join/", "mirror-join")
+@admins_only
+def join(request: HttpRequest) -> HttpResponse:
+    def save(*, token: str, author: str) -> HttpResponse:
+        offer = mirror_steps.pair_for_offer(token, author=author)
+        return redirect("admin:mirror-accept", offer.origin)
+
+    context = {
+        "title": "Keep a copy of another region",
+        "intro": "The token connects the two regions. You then see the offer, and can accept it.",
+        "button": "Connect and show the offer",
+    }
+    return _form_page(request, TokenForm(request.POST or None), save, context)
+
+
+@page("mirrors/<str:region>/accept/", "mirror-accept")
+@admins_only
+def accept(request: HttpRequest, region: str) -> HttpResponse:
+    if request.method == "POST":
+        author, offer_id = request.user.get_username(), request.POST.get("offer_id", "none")
+        with errors_as_messages(request):
+            if "decline" in request.POST:
+                _report(request, "Removed the offer.", mirror_steps.decline(region, author=author))
+            else:
+                warning = mirror_steps.accept(region, offer_id=offer_id, author=author)
+                _report(request, f"Accepted the mirror of {region}.", warning)
+        return redirect("admin:mirrors")
+    status = _status_or_404(region, for_offer=True)
+    if status.offer is None or status.origin != region:
+        return redirect("admin:mirrors")
+    context = {"title": f"Keep a copy of {region}?", "own": settings.RS3GW_REGION}
+    return respond(request, "replication/mirror_accept.html", context | _with_rows(status))
+
+
+@page("mirrors/<str:region>/change/", "mirror-change")
+@admins_only
+def change(request: HttpRequest, region: str) -> HttpResponse:
+    status = _status_or_404(region)
+    initial = {"include": status.include, "exclude": status.exclude, "writes": status.writes}
+
+    def save(**fields: Any) -> None:
+        _report(request, "Saved the terms.", mirror_steps.change(region, **fields))
+
+    context = {"title": f"Change the mirror with {region}", "button": "Save", "status": status}
+    form = TermsForm(request.POST or None, initial=initial)
+    return _form_page(request, form, save, context, "replication/mirror_terms.html")
+
+
+@page("mirrors/<str:region>/end/", "mirror-end")
+@admins_only
+def end(request: HttpRequest, region: str) -> HttpResponse:
+    if mirror_states.read(region).mirror is None:
+        return redirect("admin:mirrors")
+
+    def save(*, author: str) -> None:
+        _report(request, "Ended the mirror.", mirror_steps.end(region, author=author))
+
+    intro = (
+        "The copies stay, and take writes again. Nothing more is copied, not even changes that "
+        "still wait. The mirror’s rules are deleted; rules from before the mirror stay. Accounts "
+        "are no longer shared, unless they were before."
+    )
+    context = {"title": f"End the mirror with {region}?", "intro": intro, "button": "End it"}
+    form = forms.Form(request.POST if request.method == "POST" else None)
+    return _form_page(request, form, save, context)
+
+
+def _status_or_404(region: str, *, for_offer: bool = False) -> MirrorStatus:
+    try:
+        return progress.status_of(region, for_offer=for_offer)
+    except NoSuchMirror:
+        raise Http404 from None
+
+
+def _report(request: HttpRequest, done: str, warning: str) -> None:
+    level = messages.WARNING if warning else messages.SUCCESS
+    messages.add_message(request, level, f"{done} {warning}".strip())
+
+
+def _form_page(
+    request: HttpRequest,
+    form: forms.Form,
+    save: Callable[..., HttpResponse | None],
+    context: dict[str, Any],
+    template: str = "console/form.html",
+) -> HttpResponse:
+    if form.is_valid():
+        try:
+            response = save(**form.cleaned_data, author=request.user.get_username())
+            return response or redirect("admin:mirrors")
+        except Rs3gwError as error:
+            form.add_error(None, error.message)
+    return respond(request, template, {**context, "form": form, "own": settings.RS3GW_REGION})

@@ -1,0 +1,92 @@
+"""Let another region keep a copy of everything."""
+
+import argparse
+from dataclasses import asdict, replace
+from typing import Any
+
+from replication.regions.connections.pairing import EXPIRES_SECONDS
+from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
+from replication.regions.mirrors import mirror_steps, progress
+from replication.regions.mirrors.api import MirrorSerializer
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SECONDS
+from rs3gw.remote import printing
+from rs3gw.remote.operations import OPERATIONS
+
+TERMS = ("include", "exclude", "writes")
+
+
+def _patterns(text: str) -> list[str]:
+    return [pattern.strip() for pattern in text.split(",") if pattern.strip()]
+
+
+OPTIONS: dict[str, dict[str, Any]] = {
+    "include": {"type": _patterns, "help": "only these buckets, such as 'prod-*,app'"},
+    "exclude": {"type": _patterns, "help": "leave these buckets out"},
+    "writes": {"choices": [WRITES_MAIN, WRITES_BOTH], "help": "which regions take writes"},
+    "offer_id": {"default": "", "help": "accept only this offer"},
+    "expires_seconds": {
+        "type": Number(SECONDS),
+        "default": EXPIRES_SECONDS,
+        "help": "lifetime of the token",
+    },
+}
+
+
+class Command(ReportCommand):
+    help = "Let another region keep a copy of all buckets and accounts, or show such mirrors."
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        add_json_option(parser)
+        steps = parser.add_subparsers(dest="step")
+        for operation in (one for one in OPERATIONS if one.command.startswith("mirror ")):
+            step = steps.add_parser(operation.command.split()[1], help=operation.help)
+            for name in (*operation.in_path(), *operation.needs.split()):
+                step.add_argument(name)
+            for name in operation.options():
+                step.add_argument(f"--{name.replace('_', '-')}", **OPTIONS[name])
+            step.add_argument("--json", action="store_true", default=argparse.SUPPRESS)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        step, region = options["step"], options.get("region", "")
+        terms = {name: options[name] for name in TERMS if options.get(name) is not None}
+        if step is None:
+            found = MirrorSerializer(progress.statuses(), many=True).data
+            listed = {"count": len(found), "results": found}
+            self.show(listed, printing.mirrors(listed))
+        elif step == "invite":
+            invitation = mirror_steps.invite(
+                mirror_steps.checked_terms(**terms),
+                author=AUTHOR,
+                expires_seconds=options["expires_seconds"],
+            )
+            self.show(asdict(invitation), printing.mirror_invitation(asdict(invitation)))
+        elif step in ("decline", "end"):
+            action = mirror_steps.decline if step == "decline" else mirror_steps.end
+            problem = action(region, author=AUTHOR)
+            self.show({"problem": problem}, [f"Done. {problem}".strip()])
+        elif step == "join":
+            token = read_secret("-") if options["token"] == "-" else options["token"]  # noqa: S105
+            self._show_mirror(mirror_steps.join(token, author=AUTHOR))
+        else:
+            self._show_mirror(region, _take_step(step, region, terms, options))
+
+    def _show_mirror(self, region: str, warning: str = "") -> None:
+        status = progress.status_of(region)
+        data = MirrorSerializer(replace(status, problem=warning or status.problem)).data
+        self.show(data, printing.mirror(data))
+
+
+def _take_step(step: str, region: str, terms: dict[str, Any], options: dict[str, Any]) -> str:
+    """Take a step that leaves a mirror or offer to show; return its warning."""
+    match step:
+        case "offer":
+            return mirror_steps.offer(region, mirror_steps.checked_terms(**terms), author=AUTHOR)
+        case "accept":
+            return mirror_steps.accept(region, offer_id=options["offer_id"], author=AUTHOR)
+        case "change":
+            return mirror_steps.change(region, **terms, author=AUTHOR)
+        case "leave-out":
+            return mirror_steps.leave_out(region, options["bucket"], author=AUTHOR)
+    return ""
