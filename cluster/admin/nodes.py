@@ -21,7 +21,7 @@ from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import history_state
 from rs3gw.common.build_info import format_release
 from rs3gw.common.units import parse_count
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled
 from rs3gw.common.web.search import Hit, finder
 
 HISTORY_ROWS = 20
@@ -240,7 +240,7 @@ class RemovedNodeAdmin(ReadOnlyModelAdmin):
 class NodeTransitionAdmin(TransitionColumns, ReadOnlyModelAdmin):
     list_title = "state history"
     list_display = ["created_at", "node", "from_state", "to_state", "reason"]
-    list_filter = ["new", "created_at"]
+    list_filter = [titled("new", "New state"), "created_at"]
     search_fields = ["node__node_id", "reason"]
     list_select_related = ["node"]
     fields = ["created_at", "node", "from_state", "to_state", "reason", "incarnation"]

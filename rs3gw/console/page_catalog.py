@@ -265,10 +265,9 @@ CHAPTERS = {
             keywords="network heartbeats",
         ),
         Page(
-            "Node state changes",
+            "State history",
             "admin:cluster_nodetransition_changelist",
             "Every start, join and failure of a node.",
-            keywords="state history",
         ),
         Page("Removed nodes", "admin:cluster_removednode_changelist", "Nodes that may not return."),
     ),

@@ -76,7 +76,7 @@ def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes:
     """Refuse a part that does not fit; see `check_write`. It replaces the part with its number."""
     if _has_quota(bucket):
         growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
-        for held, _ in _admit(bucket, upload.key, Amount(1, growth)):
+        for held, _ in _admit(bucket, upload.key, Amount(1, growth), upload):
             # The object that the upload will replace is still there, and the new one is not.
             held.amount += Amount(0, growth)
 
@@ -104,7 +104,9 @@ def _quota_label(kind: str, name: str) -> str:
     return f"The {kind} {name}"
 
 
-def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_CachedUsage, Amount]]:
+def _admit(
+    bucket: Bucket, key: str, amount: Amount, upload: MultipartUpload | None = None
+) -> list[tuple[_CachedUsage, Amount]]:
     """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
     for kind, name, quota, buckets in _quotas_of(bucket):
@@ -113,14 +115,18 @@ def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_CachedUsage,
         if quota.problem(held.amount, added):
             held = _cached_usage(label, buckets, is_exact=True)
             added -= _replaced_amount(bucket, key)
-            if problem := quota.problem(held.amount, added):
-                raise S3Error("QuotaExceeded", f"{label} {problem}. {_quota_advice(buckets())}")
+            # Users know the size of their file, not that of the part that was refused.
+            received = uploads.bytes_of_parts(upload=upload) if upload else None
+            if problem := quota.problem(held.amount, added, received_bytes=received):
+                advice = _quota_advice(buckets(), received or 0)
+                raise S3Error("QuotaExceeded", f"{label} {problem}. {advice}")
         accepted.append((held, added))
     return accepted
 
 
-def _quota_advice(buckets: Sequence[int]) -> str:
-    if size_bytes := uploads.bytes_of_parts(upload__bucket__in=buckets):
+def _quota_advice(buckets: Sequence[int], received_bytes: int) -> str:
+    size_bytes = uploads.bytes_of_parts(upload__bucket__in=buckets) - received_bytes
+    if size_bytes > 0:
         return (
             f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "
             "objects, or ask an administrator for a larger quota."

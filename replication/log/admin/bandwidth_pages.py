@@ -15,7 +15,7 @@ from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
-from rs3gw.common.web.admin import ServiceModelAdmin, badge
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled
 from rs3gw.common.web.form_fields import RateField
 
 
@@ -30,6 +30,8 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
     class Meta:
         model = BandwidthLimit
         fields = ["scope", "name", "bytes_per_second", "schedule"]
+        labels = {"scope": "Applies to", "name": "Region or bucket"}
+        help_texts = {"name": "Leave it empty for a limit to all regions."}
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -46,7 +48,7 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
 class BandwidthLimitAdmin(ServiceModelAdmin):
     form = LimitForm
     list_display = ["title", "now", "rate", "hours", "lifted", "changed_by"]
-    list_filter = ["scope"]
+    list_filter = [titled("scope", "Applies to")]
     search_fields = ["name"]
     search_help_text = "Search by region, bucket or rule"
     actions = ["lift", "bring_back"]
@@ -55,7 +57,14 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         return request.user.has_perm("replication.change_bandwidthlimit")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        return ["scope", "name"] if obj else []
+        return ["applies_to"] if obj else []
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        return [*(["applies_to"] if obj else ["scope", "name"]), "bytes_per_second", "schedule"]
+
+    @admin.display(description="Applies to")
+    def applies_to(self, limit: BandwidthLimit) -> str:
+        return self.title(limit)
 
     @admin.display(description="Limit", ordering="scope")
     def title(self, limit: BandwidthLimit) -> str:

@@ -65,7 +65,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     def status(self, link: PeerLink) -> SafeString:
         wanted = link_breakers.breaker_of(link).forced(clock.now())
         if wanted is not None:
-            return badge("Forced open" if wanted is BreakerState.OPEN else "Forced closed", "info")
+            return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
         return state_badge(link, "state", TONES)
 
     @admin.display(description="Why")
@@ -90,11 +90,11 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
             operator_actions.probe_link(link)
         messages.success(request, f"Links to be probed now: {len(queryset)}.")
 
-    @admin.action(description="Force open: send nothing", permissions=["operate"])
+    @admin.action(description="Force off: send nothing", permissions=["operate"])
     def force_open(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         self._force(request, queryset, is_open=True)
 
-    @admin.action(description="Force closed: send despite failures", permissions=["operate"])
+    @admin.action(description="Force on: send despite failures", permissions=["operate"])
     def force_closed(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         self._force(request, queryset, is_open=False)
 

@@ -11,7 +11,7 @@ from django.utils.safestring import SafeString
 
 from replication.models import Register, RegisterRevision
 from rs3gw.common.crypto.secretbox import PREFIX
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, titled
 
 SCOPES_MAX = 1000
 
@@ -55,9 +55,10 @@ class ScopeFilter(admin.SimpleListFilter):
 
 @admin.register(RegisterRevision)
 class RegisterRevisionAdmin(_ValueDisplayAdmin):
-    list_title = "Change history"
+    list_title = "Changes of settings"
+    nouns = ("change", "changes")
     list_display = ["created_at", "scope", "name", "status", "author", "summary"]
-    list_filter = [ScopeFilter, "is_winner", "is_deleted"]
+    list_filter = [ScopeFilter, titled("is_winner", "In effect"), titled("is_deleted", "Deleted")]
     list_select_related = ["register"]
     search_fields = ["register__name", "author"]
     search_help_text = "Search by name or author"
@@ -86,7 +87,7 @@ class RegisterRevisionAdmin(_ValueDisplayAdmin):
 @admin.register(Register)
 class RegisterAdmin(_ValueDisplayAdmin):
     list_display = ["scope", "name", "status", "author", "updated_at"]
-    list_filter = ["is_deleted"]
+    list_filter = [titled("is_deleted", "Deleted")]
     search_fields = ["scope", "name", "author"]
     fields = ["scope", "name", "status", "author", "updated_at", "whole"]
 

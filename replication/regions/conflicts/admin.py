@@ -20,7 +20,7 @@ from replication.regions.tracing.core.trace_summary import summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes, format_duration, parse_count
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge, titled
 from rs3gw.common.web.pages import respond
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
@@ -130,7 +130,12 @@ class KeepForm(forms.Form):
 class ConflictRecordAdmin(ReadOnlyModelAdmin):
     list_display = ["short_key", "bucket", "status", "chosen", "detected_at", "settled_by"]
     list_display_links = ["short_key"]
-    list_filter = ["state", "is_standing", "strategy", "bucket"]
+    list_filter = [
+        "state",
+        titled("is_standing", "Still current"),
+        "strategy",
+        "bucket",
+    ]
     list_select_related = ["bucket"]
     search_fields = ["key", "=bucket__name"]
     search_help_text = "Search by key or exact bucket name"

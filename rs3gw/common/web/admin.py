@@ -105,6 +105,17 @@ def key_links(sample: Iterable[Mapping[str, str]]) -> SafeString | str:
     return format_html_join("", '<div><a href="{}">{}/{}</a>: {}</div>', rows) or "–"
 
 
+def titled(field: str, title: str) -> tuple[str, Any]:
+    """Return an entry of `list_filter` with another title than the field's name."""
+
+    def create(*args: Any, **kwargs: Any) -> admin.FieldListFilter:
+        list_filter: admin.FieldListFilter = admin.FieldListFilter.create(*args, **kwargs)
+        list_filter.title = title
+        return list_filter
+
+    return field, create
+
+
 class CappedPaginator(_Paginator):
     """Pages of a table that may be huge: rows are counted up to `COUNT_MAX` and no further."""
 

@@ -156,7 +156,7 @@ class ChangeUserForm(_UserForm, QuotaForm):
 
 class GrantForm(forms.Form):
     may = forms.ChoiceField(
-        label="May",
+        label="Permissions",
         choices=[(kind, template.label) for kind, template in TEMPLATES.items()],
     )
     bucket = forms.CharField(

@@ -36,16 +36,24 @@ class Quota:
             return ""
         return json.dumps({"bytes": self.size_bytes, "objects": self.objects})
 
-    def problem(self, used: Amount, added: Amount) -> str:
-        """Return why `added` would exceed the quota; "" if it fits."""
+    def problem(self, used: Amount, added: Amount, *, received_bytes: int | None = None) -> str:
+        """Return why `added` would exceed the quota; "" if it fits.
+
+        Args:
+            received_bytes: The part of `used` that belongs to the same multipart upload; None if
+                `added` is no part of one.
+        """
         if self.size_bytes and used.size_bytes + added.size_bytes > self.size_bytes:
             state = (
                 f"may hold {format_bytes(self.size_bytes)} and holds "
-                f"{format_bytes(used.size_bytes)}"
+                f"{format_bytes(max(0, used.size_bytes - (received_bytes or 0)))}"
             )
+            if received_bytes is not None and added.size_bytes > 0:
+                so_far = format_bytes(received_bytes + added.size_bytes)
+                return f"{state}, so there is no room for this upload (at least {so_far})"
             if added.size_bytes <= 0:
                 return state
-            return f"{state}; {format_bytes(added.size_bytes)} more do not fit"
+            return f"{state}, so there is no room for another {format_bytes(added.size_bytes)}"
         if self.objects and used.objects + added.objects > self.objects:
             return f"may hold {self.objects} objects and holds {used.objects}"
         return ""

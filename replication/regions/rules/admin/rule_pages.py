@@ -98,13 +98,13 @@ class RuleListMixin(AdminMixin):
         if not rule.region.is_enabled:
             return badge("Region is paused", "warn")
         if rule.is_paused:
-            return badge(f"Paused, {rule.state.waiting:,} wait", "warn")
+            return badge(f"Paused, {rule.state.waiting:,} waiting", "warn")
         if rule.state.parked:
             return badge(f"{rule.state.parked:,} need you", "bad")
         if rule.state.problem:
             return badge("Failing", "bad")
         if rule.state.waiting:
-            return badge(f"Copying, {rule.state.waiting:,} wait", "ok")
+            return badge(f"Copying, {rule.state.waiting:,} waiting", "ok")
         return badge("Up to date", "ok")
 
     @admin.display(description="Lag")

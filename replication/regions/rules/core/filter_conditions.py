@@ -28,8 +28,8 @@ SUBJECT_LABELS = {
     Subject.TAG: "Tag",
     Subject.METADATA: "Metadata",
     Subject.TYPE: "Type",
-    Subject.SIZE_MIN: "Size (min.)",
-    Subject.SIZE_MAX: "Size (max.)",
+    Subject.SIZE_MIN: "Size",
+    Subject.SIZE_MAX: "Size",
 }
 # How a line joins its property and its value: as it is, and negated.
 SUBJECT_VERBS = {
@@ -54,6 +54,11 @@ class Condition:
     subject: str
     text: str
     is_negated: bool = False
+
+    @property
+    def unlisted_subject(self) -> Subject:
+        """Return the one of the two subjects named "Size" that this line does not offer."""
+        return Subject.SIZE_MIN if self.subject == Subject.SIZE_MAX else Subject.SIZE_MAX
 
 
 @dataclass(frozen=True, slots=True)

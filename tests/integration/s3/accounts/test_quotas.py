@@ -130,6 +130,8 @@ def test_parts_count_until_their_upload_is_aborted(api, s3, limited):
     for number in (1, 2, 2):
         s3.upload_part(**upload, PartNumber=number, Body=b"x" * 400)
     refusal = refusal_of(s3.upload_part, **upload, PartNumber=3, Body=b"x" * 201)
+    assert "holds 0 B, so there is no room for this upload (at least 1001 B)" in refusal["Message"]
+    refusal = refusal_of(s3.put_object, Bucket="photos", Key="a", Body=b"x" * 201)
     assert "Unfinished multipart uploads take 800 B" in refusal["Message"]
     assert not fits(s3, "a", 201)
     usage.measure(seconds_max=60)
