@@ -64,8 +64,7 @@ class CopyLookup:
                 count = 0
             return CopyStatus(source=source, is_read_only=True, unreturned_writes=count)
         if mirrors := mirror_terms.mirrors_of(bucket):
-            mains = set(map(mirror_terms.main_region, mirrors)) - {settings.RS3GW_REGION}
-            return CopyStatus(source=min(mains), sends_writes_back=True) if mains else None
+            return _status_in_mirrors(mirrors)
         source = self._source_by_rule(bucket)
         if not source:
             return None
@@ -120,6 +119,15 @@ class CopyLookup:
     @cached_property
     def _decisions(self) -> dict[str, registers.Value]:
         return dict(registers.read_all([mirror_terms.DECISION_SCOPE]))
+
+
+def _status_in_mirrors(mirrors: Sequence[mirror_terms.Mirror]) -> CopyStatus | None:
+    """Return the status of a mirror's bucket that accepts writes here."""
+    for mirror in mirrors:
+        if mirror_terms.main_region(mirror) != settings.RS3GW_REGION:
+            is_two_way = mirror.writes == mirror_terms.WRITES_BOTH
+            return CopyStatus(source=mirror.region, sends_writes_back=is_two_way)
+    return None
 
 
 def status_of(bucket: Bucket) -> CopyStatus | None:

@@ -8,6 +8,7 @@ from django.views.decorators.http import require_safe
 
 from replication.log.errors import WritesHeld
 from replication.regions import bucket_copies
+from replication.regions.standby import held_changes
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.rows import breadcrumbs
@@ -20,8 +21,10 @@ KEYS_PER_PAGE = 100
 def copy_context(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
     """Return the values for `s3/_copy.html`, and whether to show buttons that write objects."""
     has_right = request.user.has_perm("storage.change_objectversion")
+    copy = bucket_copies.status_of(bucket)
     return {
-        "copy": bucket_copies.status_of(bucket),
+        "copy": copy,
+        "is_original_deleted": copy is not None and held_changes.is_original_deleted(bucket),
         "may_write": has_right and not bucket.writes_held_for,
     }
 
