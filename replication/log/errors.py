@@ -16,7 +16,7 @@ class WriteRefused(Rs3gwError):
 
 
 class WritesHeld(WriteRefused):
-    """Clients retry this error, and reach the main site once their address points there."""
+    """Clients retry this error, and reach the main region once their address points there."""
 
     code = "ServiceUnavailable"
 

@@ -217,7 +217,7 @@ def _link_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric
 
 def _failover_metrics() -> Iterator[Metric]:
     held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
-    yield _gauge("rs3gw_buckets_held", "Buckets whose main site is another region.", held.count())
+    yield _gauge("rs3gw_buckets_held", "Buckets that have another main region.", held.count())
     failed = _gauge_family("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
     rpo = _gauge_family("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
     rto = _gauge_family("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")

@@ -64,7 +64,7 @@ def preflight(bucket: Bucket) -> None:
     """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
 
     Raises:
-        WriteRefused: Too few members can be reached, or another region is the main site.
+        WriteRefused: Too few members can be reached, or another region is the main region.
     """
     if bucket.writes_held_for:
         raise WritesHeld(bucket.writes_held_for)

@@ -77,7 +77,7 @@ class Converter:
         return policy_conversion.convert(json.loads(data), self.notes, bucket=self.bucket)
 
     def _replication(self, _: bytes) -> str:
-        self.notes.append("Connect the other site as a region, and add a replication rule.")
+        self.notes.append("Connect its destination as a region, and add a replication rule.")
         return ""
 
     def _notification(self, data: bytes) -> str:

@@ -1,4 +1,4 @@
-"""Which write wins if two sites change the same object."""
+"""Which write wins if two regions change the same object."""
 
 import json
 from collections.abc import Mapping
@@ -31,7 +31,7 @@ _DEFAULTS = {"strategy": str(ConflictResolution.LAST_WRITE_WINS), "resolver": ""
 
 class ConflictForm(JsonForm):
     strategy = forms.ChoiceField(
-        label="If two sites change the same object",
+        label="If two regions change the same object",
         choices=STRATEGIES.items(),
         widget=forms.RadioSelect,
     )
@@ -83,7 +83,7 @@ class Handler(JsonSettingHandler):
             strategy = resolving.get_strategy(bucket)
         except Rs3gwError as error:
             return [f"This node cannot read the strategy. {error.message}"]
-        lines = [f"If two sites change the same object: {STRATEGIES[str(strategy.kind)]}."]
+        lines = [f"If two regions change the same object: {STRATEGIES[str(strategy.kind)]}."]
         return [*lines, f"Resolver: {strategy.resolver}"] if strategy.resolver else lines
 
 

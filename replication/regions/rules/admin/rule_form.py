@@ -29,7 +29,7 @@ def _folded(title: str, summary: str, *fields: str) -> tuple[str, dict[str, Any]
 
 FIELDSETS: list[Any] = [
     (None, {"fields": ["bucket", "region"]}),
-    _folded("Names", "of the rule and of the destination bucket", "name", "destination_bucket"),
+    _folded("Names", "rule and destination bucket", "name", "destination_bucket"),
     _folded(
         "Which objects",
         "by key, tag, type or size",
