@@ -502,26 +502,6 @@ ACTIONS = (
     ),
 )
 
-# Keywords of bucket settings, by their name in `replication.core.setting_table`.
-SETTING_KEYWORDS = {
-    "history": "ransomware point in time restore undelete rewind",
-    "versioning": "versions",
-    "object_lock": "worm retention legal hold compliance governance immutable",
-    "encryption": "sse kms encrypt",
-    "tagging": "tagging labels",
-    "quota": "size limit",
-    "lifecycle": "ilm expire expiry expiration transition",
-    "notification": "events webhooks",
-    "conflict_resolution": "resolution",
-    "delete_guard": "ransomware protection",
-    "public_access_block": "block anonymous",
-    "policy": "permissions anonymous",
-    "ownership": "ownership",
-    "acl": "acls",
-    "logging": "server logging",
-    "consistency": "consistency quorum synchronous async",
-}
-
 
 def all_pages() -> Iterator[Page]:
     return chain(*CHAPTERS.values(), [ALL_PAGES])

@@ -277,7 +277,7 @@ def test_colleague_needs_a_second_factor_on_every_node(me, visit, world):
     )
     vera = visit(first, "vera", PASSWORD)
     vera.page.fill("[name=code]", code_of(secret))
-    vera.press("Sign In")
+    vera.press("Log in")
     vera.sees("Needs you")
     vera.page.goto("/admin/pause/")
     vera.sees("Your role is viewer", "forbidden")

@@ -34,5 +34,5 @@ def test_second_factor_is_set_up_and_required_at_login(node, open_page, scheme):
     page.click("input[type=submit]")
     shoot(page, f"account-code-{scheme}")
     page.fill("[name=code]", code_of(secret))
-    page.get_by_role("button", name="Sign In").click()
+    page.get_by_role("button", name="Log in").click()
     page.locator("#verdict").wait_for()

@@ -13,6 +13,7 @@ from rs3gw.s3.admin import (  # noqa: F401
     past_browser,
     policies,
     search,
+    setting_search,
     settings,
     storage_classes,
     users,

@@ -19,6 +19,7 @@ OTHER_PAGES = [
     "/admin/password_change/done/",
     "/admin/account/2fa/",
     "/admin/account/reauthenticate/",
+    "/admin/account/2fa/totp/activate/",
 ]
 
 
