@@ -36,6 +36,7 @@ PAGES = [
     "/admin/auth/user/",
     "/admin/auth/user/add/",
     "/admin/password_change/",
+    "/admin/buckets/settings/?bucket=photos",
     "/admin/buckets/choose/?name=quota",
     "/admin/people/apitoken/",
     "/admin/audit/auditentry/",
@@ -95,7 +96,7 @@ def test_all_pages_pass_accessibility_checks(busy_node, open_page):
         page.goto(path)
         shoot(page, f"light{path.replace('/', '-')}")
         assert page.locator("h1, #verdict").first.is_visible(), path
-        assert page.locator("[aria-current=page]").count() == 1, path
+        assert page.locator("#sections [aria-current=page]").count() == 1, path
         if lines := violations_in_both_schemes(page):
             found[path] = lines
     assert found == {}
