@@ -10,7 +10,7 @@ from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission
 from replication.regions.mirrors import progress, state_exchange
 from replication.regions.serving import allowed_buckets, read_answers
-from replication.regions.sync_status import freshness
+from replication.regions.sync_status import freshness, region_watch
 from replication.repair import peer_views as repair
 
 urlpatterns = [
@@ -25,6 +25,7 @@ urlpatterns = [
     *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
     *routes(regions.canary, regions.trace, permission.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
+    *routes(region_watch.handle_probe),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(
         allowed_buckets.handle_region_offer,

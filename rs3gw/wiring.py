@@ -4,9 +4,11 @@ The last app calls `connect` when Django starts. No other module fills a slot or
 callbacks; `tests/test_wiring.py` checks that.
 """
 
+from collections.abc import Iterable
 from functools import partial
 
 from django.db.models.signals import post_save
+from prometheus_client.core import Metric
 
 from cluster import transport
 from cluster.peer import auth, join_requests
@@ -52,11 +54,12 @@ from replication.regions.region_endpoints import INVITE_SCOPE
 from replication.regions.rules import rule_draft
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
-from replication.regions.sync_status import version_status
+from replication.regions.sync_status import region_watch, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, gaps
 from replication.repair.healing import body_checks, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
+from rs3gw.monitoring import prometheus_metrics
 from rs3gw.notifications import capture, delivery, queue_sync, recovery, status, targets
 from rs3gw.s3 import arriving_changes, quota_checks
 from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
@@ -77,6 +80,7 @@ def connect() -> None:
     _connect_log()
     _connect_s3()
     _connect_notifications()
+    _connect_monitoring()
     _define_registers()
     _define_jobs()
 
@@ -142,6 +146,25 @@ def _connect_log() -> None:
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
+
+
+def _connect_monitoring() -> None:
+    region_watch.contact_changed.connect(_evaluate_alerts)
+    prometheus_metrics.overview_metrics.connect(_overview_metrics)
+
+
+def _evaluate_alerts() -> None:
+    # Only the worker loads the tasks.
+    from rs3gw.alerts import tasks
+
+    tasks.watch()
+
+
+def _overview_metrics() -> Iterable[Metric]:
+    # The console is loaded with the admin, after the wiring.
+    from rs3gw.console import overview_metrics
+
+    return overview_metrics.collect()
 
 
 def _connect_s3() -> None:

@@ -28,7 +28,7 @@ from cluster.rpc.membership_endpoints import (
     ProbeAnswer,
     ProbeRequest,
 )
-from cluster.services import hooks, last_seen, member_table, probing, token_votes
+from cluster.services import hooks, last_seen, member_table, probing, token_votes, worker_signs
 from cluster.services.errors import ClusterConflict, NodeIdTaken, require_enabled
 from cluster.services.token_votes import VOTE, VoteAnswer, VoteRequest
 from rs3gw.common import confirmation, identity
@@ -47,6 +47,8 @@ def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
     snapshot = selectors.snapshot()
     row = snapshot.rows.get(sender)
     last_seen.record_contact(sender, incarnation, row)
+    if row is not None:
+        worker_signs.record_heartbeat(sender)
     agrees = row is not None and row.incarnation == incarnation and row.state != Lifecycle.LEFT
     return {
         "node_id": snapshot.own.node_id,

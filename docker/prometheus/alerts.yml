@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach a majority of the nodes and refuses quorum writes."
           runbook: docs/alerts.md#rs3gwnoquorum
+      - alert: Rs3gwRegionLost
+        expr: min without (instance) (rs3gw_region_reachable) == 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "Contact with the region {{ $labels.destination }} is lost."
+          runbook: docs/alerts.md#rs3gwregionlost
       - alert: Rs3gwNodeEvicted
         expr: max without (instance) (rs3gw_cluster_evicted) > 0
         for: 5m

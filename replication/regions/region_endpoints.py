@@ -88,6 +88,15 @@ class LinkList(TypedDict):
     read_through: NotRequired[list[str]]
 
 
+class ContactAnswer(TypedDict):
+    """The responding node's view of the calling region; `nodes` is as in `LinkList`."""
+
+    reaches_caller: bool
+    has_paused: bool
+    has_worker: bool
+    nodes: tuple[int, int]
+
+
 class StrategyQuery(TypedDict):
     bucket: str
 
@@ -121,6 +130,9 @@ SPACE = Endpoint(
 )
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
 LINKS = Endpoint("GET", "/_cluster/links", request=EMPTY, answer=json_of(LinkList), scopes=_PAIRED)
+CONTACT = Endpoint(
+    "GET", "/_cluster/contact", request=EMPTY, answer=json_of(ContactAnswer), scopes=_PAIRED
+)
 STRATEGY = Endpoint(
     "GET",
     "/_cluster/strategy",

@@ -8,8 +8,8 @@ from replication.regions import grant_rows
 from replication.regions.copying import job_scheduler, resending
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
-from replication.regions.sync_status import canaries, topology
-from rs3gw.common.background_tasks.declarations import Every, background_task
+from replication.regions.sync_status import canaries, region_watch, topology
+from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.steps import run_steps
 
 JOB_EXPIRES_SECONDS = 30.0
@@ -39,6 +39,26 @@ def retry_refused_buckets(**_: object) -> bool:
 def send_canaries(**_: object) -> None:
     """Send test changes that measure the delay to other regions."""
     canaries.send_canaries()
+
+
+@background_task(
+    region_watch.TASK_NAME,
+    Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "watch-regions"),
+    queue=Queue.PULSE,
+    hangs_after_seconds=60,
+)
+def watch_regions(**_: object) -> bool:
+    """Check that each paired region answers, and that it reaches this one."""
+    return not region_watch.probe_regions()
+
+
+@background_task(
+    "replication.tasks.recheck_links",
+    Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "recheck-links"),
+)
+def recheck_links(**_: object) -> bool:
+    """Repeat failed canaries and reports of trouble, so that their warnings end soon."""
+    return not any(run_steps(canaries.resend_failed_canaries, topology.refresh_troubled_reports))
 
 
 # Three times a minute: the first run of each minute saves the sample.

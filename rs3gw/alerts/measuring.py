@@ -15,6 +15,7 @@ from cluster.services import disk_space
 from replication.log.status import failures, link_samples, selectors
 from replication.models import DestinationKind, LinkState, StorageClass
 from replication.regions.failover import drills
+from replication.regions.sync_status import region_watch
 from replication.repair.healing import body_health
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
@@ -56,6 +57,7 @@ def measure_all() -> dict[Key, float]:
     values = _measure_links(down) | _measure_node() | measure_tasks()
     for measure, names in (
         ("node_failed", down),
+        ("region_lost", [name for name, one in region_watch.contacts().items() if one.is_lost]),
         ("node_evicted", failures.evicted_nodes()),
         (
             "drill_failed",

@@ -2,7 +2,16 @@
 
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.api import background_tasks, buckets, cluster, description, link_charts, settings, work
+from rs3gw.api import (
+    background_tasks,
+    buckets,
+    cluster,
+    description,
+    link_charts,
+    overview_view,
+    settings,
+    work,
+)
 from rs3gw.common.rest.api_paths import api_path
 from rs3gw.monitoring import site_health
 
@@ -10,6 +19,7 @@ router = SimpleRouter()
 router.trailing_slash = "/?"
 router.register("buckets", buckets.BucketViewSet, basename="bucket")
 urlpatterns = [
+    api_path("overview", overview_view.OverviewView.as_view(), name="overview"),
     api_path("cluster/status", cluster.StatusView.as_view(), name="cluster-status"),
     api_path("cluster/replication", cluster.ReplicationView.as_view(), name="cluster-replication"),
     api_path("cluster/bucket-health", site_health.SiteHealthView.as_view(), name="bucket-health"),

@@ -8,6 +8,9 @@ from django.conf import settings
 
 from replication.log.status.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
+from replication.regions.sync_status.core.region_contact import ContactState
+from replication.regions.sync_status.region_watch import WatchReport
+from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.headline_and_findings import TONES_WORST_FIRST, format_change_count
 from rs3gw.console.core.map_drawing import (
@@ -19,8 +22,8 @@ from rs3gw.console.core.map_drawing import (
     draw_matrix,
     draw_ring,
 )
+from rs3gw.console.region_findings import last_check_text, link_of_region
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
-from rs3gw.monitoring.link_and_node_states import link_from_report
 
 NODE_PAGE = "admin:nodes"
 REGION_PAGE = "admin:replication_replicationregion_changelist"
@@ -43,15 +46,16 @@ def draw_map(
     links: Sequence[LinkFacts],
     regions: Sequence[ReplicationRegion],
     reports: Sequence[LinkReport],
+    watch: WatchReport,
 ) -> Drawing:
     """Return a map of the regions; of the nodes if there is no other region."""
     if regions:
         by_region = {report.name: report for report in reports if report.kind == "region"}
         places = [
             _local_region_place(nodes),
-            *(_remote_region_place(region, by_region) for region in regions),
+            *(_remote_region_place(region, by_region, watch) for region in regions),
         ]
-        routes = _region_routes(links, by_region)
+        routes = _region_routes(links, by_region, watch)
         title = "Regions"
     else:
         places, routes = _node_places_and_routes(nodes, links)
@@ -80,21 +84,37 @@ def _nodes_up_text(up: int, nodes: int) -> str:
     return f"{up} of {nodes} nodes up" if nodes > 1 else "1 node" if up else "1 node, down"
 
 
-def _remote_region_place(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
-    up, nodes = by_region[region.name].nodes if region.name in by_region else (0, 0)
+def _remote_region_place(
+    region: ReplicationRegion, by_region: Mapping[str, LinkReport], watch: WatchReport
+) -> Place:
+    contact, report = watch.contacts.get(region.name), by_region.get(region.name)
+    up, nodes = report.nodes if report else (0, 0)
+    if contact is not None and contact.nodes:
+        up, nodes = contact.nodes_up, contact.nodes
     kind = "S3 endpoint" if region.kind == RegionKind.S3 else "region"
     counted = _nodes_up_text(up, nodes) if nodes else ""
+    tone, dots = "ok" if up == nodes else "bad", ("ok",) * up + ("bad",) * (nodes - up)
+    if not region.is_enabled:
+        tone, counted, dots = "off", "paused", ()
+    elif contact is not None and contact.is_lost:
+        age = format_duration(max(0, clock.now_ms() - contact.since_ms) / 1000)
+        tone, counted, dots = "bad", f"no contact for {age}", ("bad",) * nodes
+    elif contact is not None and (watch.is_stale or contact.state is ContactState.UNKNOWN):
+        tone, dots = "off", ("off",) * nodes
+        counted = last_check_text(watch) if watch.is_stale else counted
     return Place(
         name=region.name,
         detail=", ".join(filter(None, [region.label or ("" if counted else kind), counted])),
-        tone="off" if not region.is_enabled else "ok" if up == nodes else "bad",
-        dots=("ok",) * up + ("bad",) * (nodes - up),
+        tone=tone,
+        dots=dots,
         page=REGION_PAGE,
         query=f"?q={quote(region.name)}",
     )
 
 
-def _region_routes(links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport]) -> list[Route]:
+def _region_routes(
+    links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport], watch: WatchReport
+) -> list[Route]:
     """Return a route for each pair of regions: the worst link of their nodes."""
     here = settings.RS3GW_REGION
     worst: dict[str, LinkFacts] = {}
@@ -103,9 +123,8 @@ def _region_routes(links: Sequence[LinkFacts], by_region: Mapping[str, LinkRepor
         worse = link if so_far is None else min(so_far, link, key=_worst_first)
         rate = link.rate_bytes_per_second + (so_far.rate_bytes_per_second if so_far else 0)
         worst[link.destination] = replace(worse, rate_bytes_per_second=rate)
-    target = settings.RS3GW_LAG_TARGET_SECONDS
     of_other_regions = [
-        _route_from_link(name, replace(link_from_report(link), target_seconds=target))
+        _route_from_link(name, link_of_region(report, link, watch))
         for name, report in by_region.items()
         for link in report.links
         if name != here
@@ -140,6 +159,8 @@ def _node_places_and_routes(
 
 def _route_from_link(source: str, link: LinkFacts) -> Route:
     facts = [str(link.state).lower()]
+    if link.stale:
+        facts.append(link.stale)
     if link.waiting:
         size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
         facts.append(
@@ -158,8 +179,6 @@ def _route_from_link(source: str, link: LinkFacts) -> Route:
 
 
 def _route_label(link: LinkFacts) -> str:
-    if link.state in (LinkState.PAUSED, LinkState.HELD):
+    if link.state in (LinkState.PAUSED, LinkState.HELD, LinkState.NO_CONTACT, LinkState.UNKNOWN):
         return str(link.state).lower()
-    if link.waiting:
-        return link.lag_text
-    return format_duration(link.p95_seconds) if link.p95_seconds else "on time"
+    return link.lag_text if link.waiting else str(link.state).lower()

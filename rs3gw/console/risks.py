@@ -20,14 +20,13 @@ from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button, open_list, resume_regions
 from rs3gw.console import nodes
 from rs3gw.console.copy_findings import copy_findings
-from rs3gw.console.core.headline_and_findings import Finding, format_change_count
+from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
 from rs3gw.console.work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
 QUOTA_LOW, QUOTA_FULL = 0.8, 0.95
-NAMES_SHOWN = 5
 
 
 def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> list[Finding]:
@@ -58,11 +57,6 @@ def unconfirmed_node_finding() -> Finding | None:
     )
 
 
-def _abbreviated_list(names: Sequence[str]) -> str:
-    more = len(names) - NAMES_SHOWN
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
-
-
 def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     regions_by_pause: dict[Pause, list[str]] = defaultdict(list)
     for name, pause in region_pauses.current_pauses().items():
@@ -70,7 +64,7 @@ def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     for pause, names in regions_by_pause.items():
         count = sum(k.waiting for k in links if k.kind == "region" and k.destination in names)
         backlog = format_change_count(count)
-        headline = f"Replication to {_abbreviated_list(names)} is paused: {backlog} waiting"
+        headline = f"Replication to {abbreviated_list(names)} is paused: {backlog} waiting"
         resume, query = resume_regions(*names), f"?regions={'+'.join(names)}"
         edit = Button("Change the pause", "admin:pause", query=query, permission=resume.permission)
         yield Finding("info", headline, f"{pause} No change is lost.", [resume, edit])
@@ -79,7 +73,7 @@ def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         query = "?is_paused__exact=1"
         button = open_list("Open rules", "replication_bucketreplicationconfig", query)
         detail = "Their changes wait until somebody resumes them."
-        yield Finding("info", f"Paused rules: {_abbreviated_list(names)}", detail, [button])
+        yield Finding("info", f"Paused rules: {abbreviated_list(names)}", detail, [button])
 
 
 def _failover_findings() -> Iterator[Finding]:
@@ -102,7 +96,7 @@ def _failover_findings() -> Iterator[Finding]:
         ]:
             detail = f"Their main region is {region}. Reads are still answered here."
             yield Finding(
-                "info", f"This region refuses writes to {_abbreviated_list(held)}", detail, [button]
+                "info", f"This region refuses writes to {abbreviated_list(held)}", detail, [button]
             )
 
 

@@ -68,7 +68,7 @@ def _lag_tile(links: Sequence[LinkFacts], line: Sparkline) -> Tile:
     slowest = max(links, key=lambda link: link.lag_seconds, default=None)
     target = slowest.target_seconds if slowest else settings.RS3GW_LAG_TARGET_SECONDS
     value, tone, detail = "–", "off", "nothing waits" if links else "no links yet"
-    if slowest is not None and slowest.lag_seconds:
+    if slowest is not None and slowest.lag_seconds and (slowest.waiting or slowest.parked):
         value, tone = format_duration(slowest.lag_seconds), slowest.tone
         detail = f"{slowest.node} to {slowest.destination}".removeprefix(" ")
     return Tile(

@@ -1,7 +1,7 @@
 """The Prometheus metrics. Values that must be right across processes come from the database."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from prometheus_client import generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -18,6 +18,7 @@ from replication.regions.failover import drills
 from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.common import confirmation
+from rs3gw.common.slots import Slot
 from rs3gw.monitoring import process_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
 from rs3gw.notifications import status as notifications
@@ -31,11 +32,13 @@ BREAKER_VALUES = {"closed": 0.0, "half_open": 1.0, "open": 2.0}
 BUCKETS_NAMED_MAX = 1000
 DEFAULT_STRATEGY = "last_write_wins"
 LIVENESS_VALUES = {"alive": 1.0, "suspect": 0.5, "failed": 0.0}
+overview_metrics: Slot[[], Iterable[Metric]] = Slot()
 
 
 class NodeCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         statuses = replication.lanes_overview()
+        yield from overview_metrics()
         yield from _cluster_metrics()
         yield from _peer_metrics()
         yield from _replication_metrics(replication.summarise(statuses))

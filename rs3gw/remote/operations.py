@@ -75,6 +75,7 @@ _CLASS = _CLASSES + "{name}/"
 
 # fmt: off
 OPERATIONS: Sequence[Operation] = (
+    Operation("overview", "GET", "/api/overview", "Show whether data is at risk, and why."),
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
     Operation(
         "nodes", "GET", "/api/cluster/nodes", "List the nodes of the region.",
@@ -88,7 +89,7 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "sync", "GET", "/api/cluster/sync", "Show which destinations are in sync.",
-        columns="kind destination is_in_sync reasons",
+        columns="kind destination is_in_sync reasons notes",
         rows="links",
     ),
     Operation(

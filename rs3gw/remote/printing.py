@@ -34,6 +34,15 @@ def field_lines(response: Any) -> Iterator[str]:
             yield f"{name.ljust(width)}  {format_cell(value)}"
 
 
+def overview(response: Mapping[str, Any]) -> Iterator[str]:
+    """Return the headline, then the other findings, each with its level and what to do."""
+    others = [one for one in response["findings"] if one["headline"] != response["headline"]]
+    for one in [response, *others]:
+        yield format_cell(f"{one['level']}: {one['headline']}")
+        if one["detail"]:
+            yield f"  {format_cell(one['detail'])}"
+
+
 def trace(response: Mapping[str, Any]) -> Iterator[str]:
     """Return the state of an object, then each node, region and rule that has to do with it."""
     yield format_cell(response["verdict"])
@@ -140,6 +149,7 @@ def _field(row: Any, path: str) -> Any:
 
 # The commands whose responses are not printed field by field.
 BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
+    "overview": overview,
     "trace": trace,
     "explain": explanation,
     "mirror": mirrors,

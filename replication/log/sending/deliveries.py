@@ -119,7 +119,9 @@ def record_results(
     entries, sent, ages = {}, [], {}
     for parcel in parcels:
         position, event = parcel.entry.position, parcel.entry.event
-        entries[position], ages[position] = parcel.entry, now - event.created_at_ms / 1000
+        # An object that is older than its rule has waited only since the rule selects it.
+        since_ms = max(event.created_at_ms, parcel.rule.selects_since_ms if parcel.rule else 0)
+        entries[position], ages[position] = parcel.entry, max(0.0, now - since_ms / 1000)
         sent.append(batch_results.SentEvent(position, event.actor, event.seq))
     attempts = {parcel.entry.position: row.attempts for row, parcel in retries}
     outcome = batch_results.classify_results(

@@ -48,6 +48,7 @@ class LinkReport:
     name: str
     links: Sequence[ReportedLink]
     nodes: tuple[int, int] = (0, 0)
+    age_seconds: float = 0.0
 
 
 _written: dict[str, tuple[float, list[ReportedLink]]] = process_state.resettable(
@@ -144,6 +145,7 @@ def recent_reports() -> list[LinkReport]:
             name=row.name,
             links=links_from_json(row.links),
             nodes=(row.nodes_up, row.nodes),
+            age_seconds=max(0.0, clock.now() - row.told_at.timestamp()),
         )
         for row in rows
     ]

@@ -17,9 +17,9 @@ class Command(ReportCommand):
         links = canaries.link_statuses_after_grace()
         lines = []
         for link in links:
-            status = "in sync" if link.truth.is_in_sync else "not known to be in sync"
+            status = "in sync" if link.truth.is_in_sync else "not in sync"
             lines.append(f"{link.destination}: {status}")
-            lines += [f"  {reason}" for reason in link.truth.reasons]
+            lines += [f"  {reason}" for reason in (*link.truth.reasons, *link.truth.notes)]
         self.show([asdict(link) for link in links], lines)
         if not all(link.truth.is_in_sync for link in links):
             raise SystemExit(1)

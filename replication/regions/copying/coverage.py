@@ -12,7 +12,7 @@ from django.db.models import Q, Sum
 
 from replication.core.digest import Cause
 from replication.core.rules import Rule
-from replication.models import OPEN_STATES, CopyJob, CopyKind, JobState
+from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind, JobState
 from replication.regions.copying.copy_removal import former_rules
 from replication.regions.core.copy_comparison import MISPLACED
 
@@ -38,6 +38,16 @@ def coverage_by_rule(rules: Iterable[Rule]) -> dict[str, Coverage]:
         rule.name: _rule_coverage(rule, [*jobs[rule.region, rule.bucket], *jobs[rule.region, ""]])
         for rule in rules
     }
+
+
+def incomplete_rules() -> list[tuple[Rule, Coverage]]:
+    """Return the enabled rules whose coverage is not complete, without reading the others."""
+    copying = Q(kind=CopyKind.BACKFILL) & ~Q(state=JobState.DONE, left=0)
+    jobs = CopyJob.objects.filter(copying | Q(kind=CopyKind.LEAVE, state__in=OPEN_STATES))
+    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, name__in=jobs.values("rule"))
+    rules = [row.to_rule() for row in rows.select_related("region")]
+    covered = coverage_by_rule(rules) if rules else {}
+    return [(one, covered[one.name]) for one in rules if covered[one.name] is not Coverage.COMPLETE]
 
 
 def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:

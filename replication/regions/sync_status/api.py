@@ -10,7 +10,11 @@ from replication.regions.sync_status.core.rule_loops import Place
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Serializer, operation, serializer_of
 
-EvidenceSerializer = serializer_of(Evidence, is_equal="What the last comparison found.")
+EvidenceSerializer = serializer_of(
+    Evidence,
+    is_equal="Whether the last comparison left no differences.",
+    obstacles="Reasons such as that it does not answer.",
+)
 
 
 class LinkTruthSerializer(Serializer):
@@ -24,6 +28,11 @@ class LinkTruthSerializer(Serializer):
         child=serializers.CharField(),
         source="truth.reasons",
         help_text="Why the destination is not in sync.",
+    )
+    notes = serializers.ListField(
+        child=serializers.CharField(),
+        source="truth.notes",
+        help_text="Checks that have not run yet, or are overdue.",
     )
     evidence = EvidenceSerializer()
 

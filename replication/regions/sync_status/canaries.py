@@ -1,17 +1,22 @@
 """Reports whether each destination is in sync, from test objects, comparisons and its backlog."""
 
 import secrets
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from django.conf import settings
+from django.db.models import Max
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.core.node import NodeState
+from cluster.services import worker_signs
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log.sending import lane_routes
-from replication.log.status import failures, rule_index, selectors
+from replication.log.status import failures, selectors
 from replication.models import (
     Comparison,
     CopyJob,
@@ -19,21 +24,26 @@ from replication.models import (
     DestinationKind,
     JobState,
     Lane,
+    LaneState,
     LinkCanary,
     RefusedBucket,
 )
 from replication.regions.copying import coverage
 from replication.regions.copying.coverage import Coverage
+from replication.regions.pauses import region_pauses
 from replication.regions.refusals.core import describe_refusal
+from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.in_sync import (
     Evidence,
     EvidenceAgeLimits,
     SyncVerdict,
     evaluate_sync,
 )
+from replication.regions.sync_status.core.region_contact import ContactState
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.task_states import TaskStatus
 
-# Evidence expires after two missed canaries or three missed comparisons.
+# A check is overdue after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
 COMPARISON_INTERVALS = 3.0
 COMPARISON_SECONDS_MIN = 3600.0
@@ -41,6 +51,10 @@ COMPARISON_SECONDS_MIN = 3600.0
 GRACE_SECONDS = 4.0
 POLL_SECONDS = 0.25
 REFUSALS_MAX = 10
+LINK_STOPPED = "The link is paused, or waits for a decision."
+MEMBER, REGION = DestinationKind.MEMBER.value, DestinationKind.REGION.value
+Link = tuple[str, str]
+Incomplete = Sequence[tuple[Rule, Coverage]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,14 +73,28 @@ def send_canaries() -> int:
     return sum(_send_canary(lane) for _, lane in sorted(lanes.items()))
 
 
+def resend_failed_canaries() -> bool:
+    """Repeat the failed canaries of members and regions that answer; return whether any failed."""
+    failed = set(LinkCanary.objects.exclude(error="").values_list("kind", "destination"))
+    if not failed:
+        return False
+    answering = {(MEMBER, one.node_id) for one in cluster_selectors.routable()}
+    for name, contact in region_watch.contacts().items():
+        if contact.state is not ContactState.SILENT:
+            answering.add((REGION, name))
+    for kind, name in sorted(failed & answering):
+        if lane := Lane.objects.filter(destination_kind=kind, destination=name).first():
+            _send_canary(lane)
+    return True
+
+
 def _send_canary(lane: Lane) -> bool:
     started, error = clock.monotonic(), ""
     try:
         route = lane_routes.route_of(lane)
         if route is None:
-            error = "Replication to this destination is off."
-        else:
-            route.connect().canary(secrets.token_bytes(settings.RS3GW_INLINE_BODY_MAX_BYTES + 64))
+            return False
+        route.connect().canary(secrets.token_bytes(settings.RS3GW_INLINE_BODY_MAX_BYTES + 64))
     except cluster_transport.PeerError as failure:
         error = failure.message
     LinkCanary.objects.update_or_create(
@@ -106,25 +134,35 @@ def _has_only_recent_backlog(link: LinkSyncStatus) -> bool:
     return is_recent and len(link.truth.reasons) == 1
 
 
-def link_statuses() -> list[LinkSyncStatus]:
-    """Return whether each destination is in sync, members first."""
-    now = clock.utcnow()
+def link_statuses(
+    lanes: Sequence[selectors.LaneStatus] | None = None, tasks: Sequence[TaskStatus] | None = None
+) -> list[LinkSyncStatus]:
+    """Return whether each destination and paired region is in sync, members first.
+
+    Pass this node's lanes and tasks if they were read already.
+    """
+    now, watch = clock.utcnow(), region_watch.report(tasks)
     canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
-    compared = _last_comparisons()
+    incomplete = coverage.incomplete_rules()
+    compared, obstacles = _last_comparisons(incomplete), _obstacles(watch, incomplete)
     limits, refusals = _evidence_age_limits(), _refusals()
-    by_destination: dict[tuple[str, str], list[selectors.LaneStatus]] = {}
-    for status in selectors.lanes_overview():
+    by_destination: dict[Link, list[selectors.LaneStatus]] = {
+        (REGION, name): [] for name in (*watch.contacts, *region_pauses.current_pauses())
+    }
+    for status in selectors.lanes_overview() if lanes is None else lanes:
         key = str(status.lane.destination_kind), status.lane.destination
         by_destination.setdefault(key, []).append(status)
     report = []
-    for (kind, destination), lanes in sorted(by_destination.items()):
+    for (kind, destination), group in sorted(by_destination.items()):
         canary = canaries.get((kind, destination))
         compared_at, is_equal = compared.get((kind, destination), (None, False))
+        is_stopped = any(status.lane.state != LaneState.RUNNING for status in group)
         evidence = Evidence(
-            waiting=sum(lane.pending + lane.retrying for lane in lanes),
-            waiting_seconds=max(lane.lag_seconds for lane in lanes),
-            parked=sum(lane.parked for lane in lanes),
-            refusals=refusals.get(destination, ()) if kind == DestinationKind.REGION else (),
+            waiting=sum(lane.pending + lane.retrying for lane in group),
+            waiting_seconds=max((lane.lag_seconds for lane in group), default=0.0),
+            parked=sum(lane.parked for lane in group),
+            refusals=refusals.get(destination, ()) if kind == REGION else (),
+            obstacles=(*obstacles[kind, destination], *[LINK_STOPPED] * is_stopped),
             compared_age_seconds=_age(compared_at, now),
             is_equal=is_equal,
             canary_age_seconds=None if canary is None else _age(canary.sent_at, now),
@@ -135,6 +173,29 @@ def link_statuses() -> list[LinkSyncStatus]:
             LinkSyncStatus(kind=kind, destination=destination, evidence=evidence, truth=truth)
         )
     return report
+
+
+def _obstacles(watch: region_watch.WatchReport, incomplete: Incomplete) -> dict[Link, list[str]]:
+    """Return why destinations are not in sync, even if no change waits."""
+    found: dict[Link, list[str]] = defaultdict(list)
+    for node in cluster_selectors.peers():
+        if node.state == NodeState.FAILED:
+            found[MEMBER, node.node_id].append(f"{node.node_id} does not answer.")
+    for name in worker_signs.members_without_worker():
+        found[MEMBER, name].append(f"{name} sends no heartbeats: check its worker.")
+    for name, pause in region_pauses.current_pauses().items():
+        found[REGION, name].append(str(pause))
+    for name, contact in watch.contacts.items():
+        if contact.is_lost:
+            found[REGION, name].append(f"{name} {contact.problem}.")
+        elif watch.is_stale:
+            found[REGION, name].append(f"This node's worker has not checked {name} recently.")
+        elif watch.is_awaited(name):
+            found[REGION, name].append(f"Waiting for the first answer of {name}.")
+    uncopied = Counter(rule.region for rule, one in incomplete if one is Coverage.NOT_COPIED)
+    for name, count in uncopied.items():
+        found[REGION, name].append(f"Rules whose existing objects are not all copied: {count:,}.")
+    return found
 
 
 def _refusals() -> dict[str, tuple[str, ...]]:
@@ -155,29 +216,20 @@ def _age(moment: datetime | None, now: datetime) -> float | None:
     return None if moment is None else max(0.0, (now - moment).total_seconds())
 
 
-def _last_comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
+def _last_comparisons(incomplete: Incomplete) -> dict[Link, tuple[datetime | None, bool]]:
     """Return when all buckets were last compared with each destination, and whether equal."""
     done = Comparison.objects.filter(state=JobState.DONE, bucket="")
+    latest = done.order_by().values("peer").annotate(last=Max("pk")).values("last")
     members = {
-        (str(DestinationKind.MEMBER), row.peer): (row.finished_at, row.is_equal)
-        for row in done.order_by("finished_at")
+        (MEMBER, row.peer): (row.finished_at, row.is_clean) for row in done.filter(pk__in=latest)
     }
     copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
     regions = {job.region: (job.compared_at, job.is_equal) for job in copies}
-    rules = [rule for name in regions for rule in rule_index.in_effect(name)]
-    # A comparison from before a rule got its destination says nothing about that bucket.
-    covered = coverage.coverage_by_rule(rules)
-    for rule in rules:
-        compared_at = regions[rule.region][0]
-        if covered[rule.name] is Coverage.NOT_COPIED and _is_newer(rule, compared_at):
-            regions[rule.region] = None, False
-        elif covered[rule.name] is Coverage.WITH_GAPS:
-            regions[rule.region] = compared_at, False
-    return members | {(str(DestinationKind.REGION), name): one for name, one in regions.items()}
-
-
-def _is_newer(rule: Rule, compared_at: datetime | None) -> bool:
-    return compared_at is None or clock.from_ms(rule.places_since_ms) > compared_at
+    for rule, covered in incomplete:
+        if covered is Coverage.WITH_GAPS:
+            compared_at = regions.get(rule.region, (None,))[0]
+            regions[rule.region] = compared_at or clock.from_ms(rule.places_since_ms), False
+    return members | {(REGION, name): one for name, one in regions.items()}
 
 
 def _evidence_age_limits() -> EvidenceAgeLimits:

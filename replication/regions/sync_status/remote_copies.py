@@ -12,7 +12,6 @@ from enum import IntEnum
 from django.conf import settings
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Rule
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
@@ -23,11 +22,12 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions.copying.coverage import Coverage, coverage_by_rule
+from replication.regions.copying.coverage import incomplete_rules
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.storage.models import Bucket, BucketState
 
 SETTING = "remote_copy"
+_EVERYTHING = ReplicationFilter()
 _SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 
 
@@ -75,7 +75,7 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     paired = set(regions.exclude(sealed_pairing_key="").values_list("name", flat=True))
     served = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
     homes = dict(served.values_list("name", "region"))
-    copies = _copies_by_rules(_working_rules(region))
+    copies = _copies_by_rules(region)
     for name, home in homes.items():
         if name in received or (home != settings.RS3GW_REGION and home in paired):
             copies[name] = _Copy.COMPLETE
@@ -93,31 +93,27 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     )
 
 
-def _working_rules(region: str) -> list[Rule]:
-    """Return the rules that send changes, or keep them during a pause."""
-    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True)
-    rows = rows.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
+def _copies_by_rules(region: str) -> dict[str, _Copy]:
+    """Return the best copy of each bucket, by the rules that send or keep its changes."""
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    rules = rules.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
     if region:
-        rows = rows.filter(region__name=region)
+        rules = rules.filter(region__name=region)
     refused = set(RefusedBucket.objects.values_list("region", "bucket", "destination_bucket"))
-    rules = (row.to_rule() for row in rows.select_related("region"))
-    return [rule for rule in rules if (rule.region, rule.bucket, rule.target_bucket) not in refused]
-
-
-def _copies_by_rules(rules: Sequence[Rule]) -> dict[str, _Copy]:
-    """Return the best copy of each bucket."""
-    coverage, everything = coverage_by_rule(rules), ReplicationFilter()
+    incomplete = {rule.name for rule, _ in incomplete_rules()}
     jobs = CopyJob.objects.filter(kind__in=[CopyKind.BACKFILL, CopyKind.LEAVE])
     copying = set(jobs.filter(state__in=OPEN_STATES).values_list("rule", flat=True))
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
-    for rule in rules:
-        copy = _Copy.PARTIAL
-        if rule.filter == everything and not rule.since_hlc:
-            if coverage[rule.name] is Coverage.COMPLETE:
-                copy = _Copy.COMPLETE
-            elif rule.name in copying:
-                copy = _Copy.UNDER_WAY
-        copies[rule.bucket] = max(copies[rule.bucket], copy)
+    columns = "name", "bucket", "region__name", "destination_bucket", "filter", "since_hlc"
+    for name, bucket, destination, target, selection, since_hlc in rules.values_list(*columns):
+        if (destination, bucket, target or bucket) in refused:
+            continue
+        copy = _Copy.COMPLETE
+        if since_hlc or (selection and ReplicationFilter.from_json(selection) != _EVERYTHING):
+            copy = _Copy.PARTIAL
+        elif name in incomplete:
+            copy = _Copy.UNDER_WAY if name in copying else _Copy.PARTIAL
+        copies[bucket] = max(copies[bucket], copy)
     return copies
 
 

@@ -1,7 +1,7 @@
 """The rules and links of this region, and those that paired regions report."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from django.conf import settings
@@ -9,9 +9,10 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
-from cluster.rpc import PeerGroup, call_many
+from cluster.rpc import PeerGroup, call_many, start_calls
 from replication.core.rules import Rule
 from replication.log.core.link_report_format import (
+    LinkStatus,
     ReportedLink,
     aggregate_region_links,
     links_from_json,
@@ -21,6 +22,8 @@ from replication.log.status import link_reports, rule_index
 from replication.models import (
     BucketReplicationConfig,
     DestinationKind,
+    Refusal,
+    RefusalCause,
     RegionKind,
     ReplicationRegion,
 )
@@ -30,11 +33,18 @@ from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status.core import rule_loops
 from replication.regions.sync_status.core.rule_loops import Edge, Place
 from replication.regions.transforms.core.event_rewriting import body_steps
+from rs3gw.common import clock, process_state, shared_state
 
 logger = logging.getLogger(__name__)
 # The timeout for one node of a region, before the next one is tried.
 NODE_SECONDS = 2.0
 EDGES_MAX = 10_000
+RECEIVED_FRESH_SECONDS = 15.0
+RECEIVED_WAIT_SECONDS = 0.5
+# By region: when to ask it again, and the buckets here that its rules write to.
+_received: dict[str, tuple[float, tuple[str, ...]]] = process_state.resettable(
+    shared_state.in_supervisor(__name__, {})
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -140,6 +150,56 @@ def refresh_link_reports() -> None:
     for name, (links, nodes, offered) in replies.answers.items():
         link_reports.save(DestinationKind.REGION, name, links, nodes)
         allowed_buckets.save_offer(name, offered)
+
+
+def refresh_troubled_reports() -> bool:
+    """Fetch the reports again if one shows trouble on a link to here; return whether one does."""
+    is_troubled = any(
+        link.way is not LinkStatus.PAUSED
+        and (
+            link.way is not LinkStatus.GOES or link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
+        )
+        for report in link_reports.recent_reports()
+        if report.kind == DestinationKind.REGION
+        for link in report.links
+        if link.destination == settings.RS3GW_REGION
+    )
+    if is_troubled:
+        refresh_link_reports()
+    return is_troubled
+
+
+def received_buckets(regions: Collection[str]) -> set[str]:
+    """Return the buckets here that rules of these regions write to, as they last reported.
+
+    The regions are asked only when this is called, and at most once in `RECEIVED_FRESH_SECONDS`.
+    """
+    now, known = clock.monotonic(), _received.copy()
+    due = [name for name in regions if now >= known.get(name, (0.0,))[0]]
+    if due:
+        again_at = now + RECEIVED_FRESH_SECONDS
+        _received.update({name: (again_at, known.get(name, (0.0, ()))[1]) for name in due})
+        requests = [(_peer_group(one), None) for one in _paired_regions() if one.name in due]
+        calls = start_calls(RULES.parsed_by(_parse_rules), requests, on_answer=_store_received)
+        calls.wait(seconds_max=RECEIVED_WAIT_SECONDS)
+        known = _received.copy()
+    refusals = Refusal.objects.filter(cause=RefusalCause.NOT_ALLOWED)
+    refused = set(refusals.values_list("region", "bucket"))
+    return {
+        bucket
+        for name in regions
+        for bucket in known.get(name, (0.0, ()))[1]
+        if (name, bucket) not in refused
+    }
+
+
+def _store_received(region: str, edges: list[Edge]) -> None:
+    buckets = tuple(
+        edge.target.bucket
+        for edge in edges
+        if (edge.source.region, edge.target.region) == (region, settings.RS3GW_REGION)
+    )
+    _received.update({region: (clock.monotonic() + RECEIVED_FRESH_SECONDS, buckets)})
 
 
 def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:

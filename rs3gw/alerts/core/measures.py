@@ -41,6 +41,14 @@ _ALL = (
         is_on_overview=True,
     ),
     Measure(
+        name="region_lost",
+        title="Paired regions that do not answer, or cannot reach this one",
+        unit=Unit.STATE,
+        sentence="Contact with the region {about} is lost",
+        is_of_region=True,
+        is_on_overview=True,
+    ),
+    Measure(
         name="no_quorum",
         title="A majority of the nodes is unreachable",
         unit=Unit.STATE,

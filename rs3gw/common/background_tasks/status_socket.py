@@ -124,14 +124,14 @@ def _own_socket() -> StatusSocket:
     return own
 
 
-def read_all() -> list[ProcessReport]:
-    """Return the reports of this node's processes that respond within `TIMEOUT_SECONDS`."""
+def read_all(timeout_seconds: float = TIMEOUT_SECONDS) -> list[ProcessReport]:
+    """Return the reports of this node's processes that respond in time."""
     clients, reports = [], []
     with ExitStack() as stack:
         for path in _directory().glob("*.sock"):
             with suppress(OSError):
                 clients.append(stack.enter_context(_connect(path)))
-        deadline = clock.monotonic() + TIMEOUT_SECONDS
+        deadline = clock.monotonic() + timeout_seconds
         for client in clients:
             client.settimeout(max(0.01, deadline - clock.monotonic()))
             with suppress(OSError, ValueError, LookupError), client.makefile("rb") as response:

@@ -3,8 +3,8 @@
 Harm to data comes before slowness, and what only needs an approval comes last.
 """
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from urllib.parse import quote
 
@@ -13,6 +13,7 @@ from rs3gw.common.web.buttons import OPEN_NODES, Button, change_link, open_list,
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
+NAMES_SHOWN = 5
 SLOW_STATES = (
     LinkState.FAILING,
     LinkState.HELD,
@@ -48,6 +49,9 @@ class ProblemSignals:
         refusals: Changes of other regions that this one refuses.
         tasks: Background tasks that hang, fail or do not run.
         risks: Warnings of other pages.
+        lost_regions: Paired regions that do not answer.
+        without_worker: Members that send no heartbeats, with the seconds since their last.
+        all_clear: The headline if nothing is wrong or waits, unless the links say it all.
     """
 
     is_refusing: bool = False
@@ -69,6 +73,9 @@ class ProblemSignals:
     tasks: Sequence[Finding] = ()
     alerts: Sequence[Finding] = ()
     risks: Sequence[Finding] = ()
+    lost_regions: Sequence[Finding] = ()
+    without_worker: Mapping[str, float] = field(default_factory=dict)
+    all_clear: Finding = Finding("ok", "")
 
 
 def list_problems(
@@ -76,6 +83,7 @@ def list_problems(
 ) -> list[Finding]:
     """Return all problems that need an operator, the most harmful first."""
     findings = [
+        *signals.lost_regions,
         *_node_findings(nodes, links, signals, now),
         *signals.parked,
         *_replication_findings(links, signals),
@@ -94,12 +102,12 @@ def overview_headline(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> Finding:
     """Return the headline of the overview: the worst problem, or that there is none."""
-    for finding in _node_findings(nodes, links, signals, now):
+    for finding in (*signals.lost_regions, *_node_findings(nodes, links, signals, now)):
         return finding
     if refusing := [link for link in links if link.parked and not link.node]:
         return _parked_changes_finding(refusing)
     problems = list_problems(nodes, links, signals, now)
-    return problems[0] if problems else _healthy_finding(nodes, links)
+    return problems[0] if problems else _healthy_finding(nodes, links, signals.all_clear)
 
 
 def _node_findings(
@@ -129,6 +137,14 @@ def _node_findings(
         )
     if down:
         yield _nodes_down_finding(down, links, now)
+    for name, age_seconds in signals.without_worker.items():
+        yield Finding(
+            "bad",
+            f"{name} has sent no heartbeat for {format_duration(age_seconds)}",
+            "It answers, so its worker is down or cannot reach this node. Writes that it accepts "
+            "may not be copied. Start rs3gw worker there.",
+            [Button("Open node", "admin:nodes", query=f"#{quote(name)}")],
+        )
 
 
 def _nodes_down_finding(
@@ -251,7 +267,9 @@ def _parked_changes_finding(links: Sequence[LinkFacts]) -> Finding:
 def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
     """Yield the worst link to each destination whose trouble no other finding explains."""
     explained = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
-    explained |= {link.key for link in links if link.blocked or link.is_region_paused}
+    explained |= {
+        link.key for link in links if link.blocked or link.is_region_paused or link.is_cut
+    }
     slow = [
         link for link in links if link.state in SLOW_STATES and (link.waiting or not link.parked)
     ]
@@ -307,16 +325,25 @@ def _time_left_text(link: LinkFacts) -> str:
     return f"About {left} left at the current rate."
 
 
-def _healthy_finding(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
+def _healthy_finding(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], all_clear: Finding
+) -> Finding:
+    if waiting := max((link.waiting for link in links), default=0):
+        return replace(all_clear, headline=f"{format_change_count(waiting)} on the way, none late")
+    if all_clear.headline:
+        return all_clear
     if not links:
         detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
         return Finding("ok", "This is a standalone node", detail)
-    if waiting := max(link.waiting for link in links):
-        return Finding("ok", f"{format_change_count(waiting)} on the way, none late")
     where = "every node"
     if any(link.kind == "region" for link in links):
         where = "every node and region" if len(nodes) > 1 else "every region"
-    return Finding("ok", f"Everything written here has reached {where}")
+    return replace(all_clear, headline=f"Everything written here has reached {where}")
+
+
+def abbreviated_list(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def since_text(moment: datetime | None, now: datetime) -> str:

@@ -21,6 +21,8 @@ class LinkState(StrEnum):
     PAUSED = "Paused"
     PARTLY_PAUSED = "Partly paused"
     HELD = "Held"
+    NO_CONTACT = "No contact"
+    UNKNOWN = "Unknown"
 
 
 LINK_TONES = {
@@ -31,6 +33,8 @@ LINK_TONES = {
     LinkState.PAUSED: "info",
     LinkState.PARTLY_PAUSED: "info",
     LinkState.HELD: "warn",
+    LinkState.NO_CONTACT: "bad",
+    LinkState.UNKNOWN: "warn",
 }
 
 
@@ -49,6 +53,8 @@ class LinkFacts:
         limit_name: Scope and name of the tightest bandwidth limit; "" for none.
         p50_seconds: Median lag of the changes of the last minute.
         node: The other node that the link belongs to; "" for this node.
+        is_cut: Whether the destination does not answer.
+        stale: Why these facts may be out of date, with their age; "" if they are current.
     """
 
     destination: str
@@ -73,6 +79,8 @@ class LinkFacts:
     p95_seconds: float | None = None
     node: str = ""
     node_url: str = ""
+    is_cut: bool = False
+    stale: str = ""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -95,8 +103,12 @@ class LinkFacts:
             return LinkState.HELD
         if self.error and self.waiting:
             return LinkState.FAILING
+        if self.is_cut:
+            return LinkState.NO_CONTACT
         if self.lag_seconds > self.target_seconds:
             return LinkState.BEHIND
+        if self.stale:
+            return LinkState.UNKNOWN
         return LinkState.COPYING if self.waiting else LinkState.ON_TIME
 
     @property

@@ -1,7 +1,7 @@
 """Decides whether a destination is in sync.
 
-That takes three recent findings: no change waits, a comparison found both indexes equal, and a
-canary was written there and read back.
+It is if it answers, no change waits, and neither a comparison nor a canary found a fault. A check
+that has not run yet is a note, not a fault: the overview judges the same way.
 """
 
 from dataclasses import dataclass
@@ -18,8 +18,9 @@ class Evidence:
         waiting_seconds: Age of the oldest of them.
         parked: Those of them that need a person.
         refusals: The buckets whose changes a paired region refuses, why, and what to do.
+        obstacles: Other reasons, such as that it does not answer or is paused.
         compared_age_seconds: When the indexes were last compared.
-        is_equal: What that comparison found.
+        is_equal: Whether that comparison left no differences.
         canary_age_seconds: When a canary was last tried.
         canary_error: What went wrong with it; "" when it was read back.
     """
@@ -28,15 +29,20 @@ class Evidence:
     waiting_seconds: float = 0.0
     parked: int = 0
     refusals: tuple[str, ...] = ()
+    obstacles: tuple[str, ...] = ()
     compared_age_seconds: float | None = None
     is_equal: bool = False
     canary_age_seconds: float | None = None
     canary_error: str = ""
 
+    @property
+    def differs(self) -> bool:
+        return self.compared_age_seconds is not None and not self.is_equal
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EvidenceAgeLimits:
-    """How old evidence may be, in seconds."""
+    """The ages from which a check is noted as overdue, in seconds."""
 
     compared_seconds: float
     canary_seconds: float
@@ -44,48 +50,45 @@ class EvidenceAgeLimits:
 
 @dataclass(frozen=True, slots=True)
 class SyncVerdict:
-    """Whether a destination is in sync, and the reasons if it is not."""
+    """Whether a destination is in sync, the reasons if it is not, and the missing checks."""
 
     is_in_sync: bool
     reasons: tuple[str, ...]
+    notes: tuple[str, ...] = ()
 
 
 def evaluate_sync(evidence: Evidence, limits: EvidenceAgeLimits) -> SyncVerdict:
-    reasons = [
-        *_backlog_reasons(evidence),
-        *_comparison_reasons(evidence, limits),
-        *_canary_reasons(evidence, limits),
-    ]
-    return SyncVerdict(not reasons, tuple(reasons))
+    reasons = _reasons(evidence)
+    return SyncVerdict(not reasons, tuple(reasons), tuple(_notes(evidence, limits)))
 
 
-def _backlog_reasons(evidence: Evidence) -> list[str]:
-    found = list(evidence.refusals)
-    if evidence.parked:
+def _reasons(evidence: Evidence) -> list[str]:
+    found = [*evidence.obstacles, *evidence.refusals]
+    if evidence.parked == 1:
+        found.append("1 change is parked and needs an operator.")
+    elif evidence.parked:
         found.append(f"{evidence.parked} changes are parked and need an operator.")
-    if evidence.waiting:
-        age = format_duration(evidence.waiting_seconds)
+    age = format_duration(evidence.waiting_seconds)
+    if evidence.waiting == 1:
+        found.append(f"1 change is on its way, and is {age} old.")
+    elif evidence.waiting:
         found.append(f"{evidence.waiting} changes are on their way, the oldest is {age} old.")
+    if evidence.differs:
+        age = format_duration(evidence.compared_age_seconds or 0.0)
+        found.append(f"The two indexes differed {age} ago.")
+    if evidence.canary_error:
+        found.append(f"The last canary did not come back: {evidence.canary_error}")
     return found
 
 
-def _comparison_reasons(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
-    age = evidence.compared_age_seconds
-    if age is None:
-        return ["The two indexes were never compared."]
-    if not evidence.is_equal:
-        return [f"The two indexes differed {format_duration(age)} ago."]
-    if age > limits.compared_seconds:
-        return [f"The two indexes were last compared {format_duration(age)} ago."]
-    return []
-
-
-def _canary_reasons(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
-    age = evidence.canary_age_seconds
-    if age is None:
-        return ["No canary was sent yet."]
-    if evidence.canary_error:
-        return [f"The last canary did not come back: {evidence.canary_error}"]
-    if age > limits.canary_seconds:
-        return [f"The last canary came back {format_duration(age)} ago."]
-    return []
+def _notes(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
+    notes, compared, canary = [], evidence.compared_age_seconds, evidence.canary_age_seconds
+    if compared is None:
+        notes.append("Not compared yet.")
+    elif compared > limits.compared_seconds:
+        notes.append(f"The two indexes were last compared {format_duration(compared)} ago.")
+    if canary is None:
+        notes.append("No canary was sent yet.")
+    elif canary > limits.canary_seconds:
+        notes.append(f"The last canary was sent {format_duration(canary)} ago.")
+    return notes

@@ -8,6 +8,7 @@ document.addEventListener("DOMContentLoaded", () => {
   const BACKOFF = 1.7;
   const INTERVAL_MAX_MS = 30000;
   const TIMEOUT_MS = 10000;
+  const STALE_SECONDS = 10;
 
   const status = document.getElementById("live");
   if (!status) return;
@@ -24,6 +25,24 @@ document.addEventListener("DOMContentLoaded", () => {
   function toneOfVerdict() {
     const verdict = document.querySelector(".verdict");
     return verdict ? verdict.className : "";
+  }
+
+  // A page that is not current must not look healthy: its colours go, and a note gives its age.
+  function markStale(text) {
+    document.body.classList.toggle("is-stale", Boolean(text));
+    const note = document.getElementById("stale-note");
+    if (!note) return;
+    note.hidden = !text;
+    note.textContent = text;
+  }
+
+  function showAge() {
+    const note = document.getElementById("stale-note");
+    const seconds = Math.round((Date.now() - answeredAt) / 1000);
+    const isOld = failures > 0 || seconds >= STALE_SECONDS;
+    if (!note || !isOld) return markStale("");
+    const age = seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min`;
+    markStale((isFrozen ? note.dataset.frozen : note.dataset.lost).replace("%s", age));
   }
 
   function say(state, text) {
@@ -111,7 +130,7 @@ document.addEventListener("DOMContentLoaded", () => {
       try {
         await ask();
         failures = 0;
-        answeredAt = Date.now();
+        if (!isFrozen) answeredAt = Date.now();
         if (!isFrozen) say("live", status.dataset.live);
       } catch {
         failures += 1;
@@ -119,6 +138,7 @@ document.addEventListener("DOMContentLoaded", () => {
         if (!isFrozen) say("lost", status.dataset.lost.replace("%s", String(seconds)));
       }
     }
+    showAge();
     clearTimeout(timer);
     timer = setTimeout(tick, Math.min(INTERVAL_MAX_MS, INTERVAL_MS * BACKOFF ** failures));
   }
@@ -135,4 +155,5 @@ document.addEventListener("DOMContentLoaded", () => {
   });
   document.addEventListener("refresh", tick);
   timer = setTimeout(tick, INTERVAL_MS);
+  setInterval(showAge, 1000);
 });

@@ -43,7 +43,7 @@ def member(region, monkeypatch):
 
 def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
     member(Peer())
-    assert not canaries.link_statuses()[0].truth.is_in_sync
+    assert len(canaries.link_statuses()[0].truth.notes) == 2
     assert canaries.send_canaries() == 1
     Comparison.objects.create(
         peer="node-2",
@@ -52,7 +52,7 @@ def test_member_is_in_sync_after_canary_and_comparison_succeed(member):
         finished_at=clock.utcnow(),
     )
     (link,) = canaries.link_statuses()
-    assert (link.destination, link.truth.reasons) == ("node-2", ())
+    assert (link.destination, link.truth.notes) == ("node-2", ())
     assert link.truth.is_in_sync
 
 

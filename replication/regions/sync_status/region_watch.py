@@ -1,0 +1,215 @@
+"""Probes each paired region, and answers its probes.
+
+Every node probes for itself, whether or not a rule leads there. A response also says whether that
+region reaches this one, so both notice a link that is cut in one direction.
+"""
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from cluster.core.node import NodeState
+from cluster.errors import PeerError, PeerRefused
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import call_many
+from cluster.rpc.membership_endpoints import PING
+from cluster.transport import PeerClient
+from replication.log.sending import event_transport, link_breakers
+from replication.models import RegionKind, ReplicationRegion
+from replication.regions.region_endpoints import CONTACT, ContactAnswer
+from replication.regions.sending import region_routes
+from replication.regions.sync_status import contact_file
+from replication.regions.sync_status.core.region_contact import (
+    Contact,
+    ContactState,
+    ContactTracker,
+)
+from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.background_tasks import status_socket, task_states
+from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.errors import SealError
+from rs3gw.common.prepared_query import prepared
+from rs3gw.common.slots import Slot
+
+TASK_NAME = "replication.tasks.watch_regions"
+# The timeout of a probe, as a share of the interval.
+PROBE_SHARE = 0.6
+PROBE_SECONDS_MAX = 10.0
+WORKER_CHECK_SECONDS = 0.3
+UPGRADE_CHECK_SECONDS = 600.0
+ERROR_CHARS_MAX = 200
+NODES_MAX = 10_000
+NOT_FOUND = 404
+_BEST_FIRST = (
+    ContactState.ANSWERING,
+    ContactState.ONE_WAY,
+    ContactState.NO_WORKER,
+    ContactState.SILENT,
+)
+
+# Called in the worker when a region is lost or back.
+contact_changed: Slot[[], object] = Slot()
+_watched = prepared(
+    ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True).exclude(
+        sealed_pairing_key=""
+    )
+)
+_trackers: dict[str, ContactTracker] = process_state.resettable({})
+# The address of each region that gave the last good response.
+_preferred: dict[str, str] = process_state.resettable({})
+# When each address was found to run a release without `CONTACT`.
+_found_old_at: dict[str, float] = process_state.resettable({})
+
+
+@dataclass(frozen=True, slots=True)
+class WatchReport:
+    """The state of each paired region that is not paused.
+
+    Attributes:
+        age_seconds: Time since the last round of probes; None if the worker reports none.
+        is_stale: Whether the states are too old to be trusted.
+    """
+
+    contacts: Mapping[str, Contact]
+    age_seconds: float | None = None
+    is_stale: bool = False
+
+    def is_awaited(self, region: str) -> bool:
+        """Return whether the worker probes a region, and has had no response since it started."""
+        return self.age_seconds is not None and self.contacts[region].state is ContactState.UNKNOWN
+
+
+def contacts() -> dict[str, Contact]:
+    """Return the last known state of each paired region that is not paused."""
+    names = [region.name for region in _watched()]
+    stored = contact_file.read_contacts() if names else {}
+    return {name: stored.get(name, Contact()) for name in names}
+
+
+def report(tasks: Sequence[TaskStatus] | None = None) -> WatchReport:
+    """Return the states with their age; pass this node's tasks if they were read already."""
+    known = contacts()
+    if not known:
+        return WatchReport({})
+    tasks = task_states.local_statuses() if tasks is None else tasks
+    ran_at = next((task.last_run_at for task in tasks if task.name == TASK_NAME), None)
+    if ran_at is None:
+        return WatchReport(known, None, is_stale=shared_state.has_supervisor())
+    age_seconds = max(0.0, clock.now() - ran_at.timestamp())
+    limit = settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS + settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
+    return WatchReport(known, age_seconds, is_stale=age_seconds > limit)
+
+
+def probe_regions() -> bool:
+    """Run a round of probes; return whether there is a region to watch."""
+    regions, stored, started = _watched(), contact_file.read_contacts(), clock.monotonic()
+    trackers = {}
+    for name, probed in _probe(regions).items():
+        tracker = _trackers.get(name) or ContactTracker.after_start(
+            stored.get(name, Contact()), started
+        )
+        trackers[name] = tracker.after_round(
+            probed,
+            now=clock.monotonic(),
+            now_ms=clock.now_ms(),
+            timeout_seconds=settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS,
+        )
+    _trackers.clear()
+    _trackers.update(trackers)
+    current = {name: tracker.contact for name, tracker in trackers.items()}
+    if current != stored:
+        contact_file.write_contacts(current)
+        _react_to_changes(stored, current)
+    return bool(regions)
+
+
+def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Contact]) -> None:
+    were_lost = {name for name, contact in former.items() if contact.is_lost}
+    for name in were_lost & current.keys():
+        if current[name].state is not ContactState.SILENT:
+            # After a long outage, the lanes would back off for several more minutes.
+            link_breakers.probe_soon(link_breakers.region_key(name))
+    if were_lost != {name for name, contact in current.items() if contact.is_lost}:
+        contact_changed()
+
+
+def _probe(regions: Sequence[ReplicationRegion]) -> dict[str, Contact]:
+    """Ask one node of each region, and all of its nodes unless that one reports no problem."""
+    clients = {region.name: _clients_of(region) for region in regions}
+    first = {
+        name: [client for client in group if client.name == _preferred.get(name)]
+        for name, group in clients.items()
+    }
+    results = _ask_regions(first)
+    return results | _ask_regions({n: clients[n] for n in clients if results[n].is_lost})
+
+
+def _clients_of(region: ReplicationRegion) -> list[PeerClient]:
+    try:
+        return list(event_transport.peer_clients(region_routes.destination_of(region)))
+    except SealError:
+        return []
+
+
+def _ask_regions(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Contact]:
+    """Return the best response of each region's nodes."""
+    by_address = _ask_nodes([client for group in clients.values() for client in group])
+    results = {}
+    for name, group in clients.items():
+        responses = [(by_address[client.name], client.name) for client in group]
+        no_key = Contact(state=ContactState.SILENT, error="The pairing key cannot be decrypted.")
+        results[name], address = min(
+            responses, key=lambda one: _BEST_FIRST.index(one[0].state), default=(no_key, "")
+        )
+        _preferred[name] = "" if results[name].is_lost else address
+    return results
+
+
+def _ask_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
+    if not clients:
+        return {}
+    seconds = min(PROBE_SECONDS_MAX, PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS)
+    current = [client for client in clients if not _is_old(client)]
+    replies = call_many(current, CONTACT, None, timeout_seconds=seconds)
+    _found_old_at.update(dict.fromkeys(replies.refused_with(NOT_FOUND), clock.monotonic()))
+    pings = call_many(filter(_is_old, clients), PING, None, timeout_seconds=seconds)
+    return (
+        {name: _from_error(error) for name, error in (replies.errors | pings.errors).items()}
+        | dict.fromkeys(pings.answers, Contact(state=ContactState.ANSWERING))
+        | {name: _from_answer(answer) for name, answer in replies.answers.items()}
+    )
+
+
+def _is_old(client: PeerClient) -> bool:
+    return clock.monotonic() - _found_old_at.get(client.name, -math.inf) < UPGRADE_CHECK_SECONDS
+
+
+def _from_error(error: PeerError) -> Contact:
+    text = error.message[:ERROR_CHARS_MAX]
+    if isinstance(error, PeerRefused):
+        text = f"{text.rstrip('.')}. Test the connection on the region's page."
+    return Contact(state=ContactState.SILENT, error=text)
+
+
+def _from_answer(answer: ContactAnswer) -> Contact:
+    nodes_up, nodes = (min(NODES_MAX, max(0, count)) for count in answer["nodes"])
+    contact = Contact(has_paused=answer["has_paused"], nodes_up=min(nodes_up, nodes), nodes=nodes)
+    if not answer["has_worker"]:
+        return replace(contact, state=ContactState.NO_WORKER)
+    state = ContactState.ANSWERING if answer["reaches_caller"] else ContactState.ONE_WAY
+    return replace(contact, state=state)
+
+
+@serve(CONTACT)
+def handle_probe(caller: Caller, _: None) -> ContactAnswer:
+    contact, members = contacts().get(caller.region), cluster.members()
+    processes = status_socket.read_all(WORKER_CHECK_SECONDS)
+    return {
+        "reaches_caller": contact is None or contact.state is not ContactState.SILENT,
+        "has_paused": contact is None,
+        "has_worker": any(status_socket.Role.SCHEDULER in one.roles for one in processes),
+        "nodes": (sum(node.state != NodeState.FAILED for node in members), len(members)),
+    }

@@ -1,0 +1,83 @@
+"""`/api/overview`: the headline and the findings of the overview page."""
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from replication.regions.sync_status.core.region_contact import ContactState
+from rs3gw.common import clock
+from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.console.assessment import LEVELS, Assessment, assess
+from rs3gw.console.core.headline_and_findings import Finding
+
+
+def _names(help_text: str) -> serializers.ListField:
+    return serializers.ListField(child=serializers.CharField(), help_text=help_text)
+
+
+class OverviewFindingSerializer(Serializer):
+    """A problem, or a state worth knowing."""
+
+    level = serializers.CharField(help_text="ok, warning or critical.")
+    headline = serializers.CharField()
+    detail = serializers.CharField(help_text="What it means, and what to do.")
+
+
+class RegionContactSerializer(Serializer):
+    """The contact with a paired region."""
+
+    name = serializers.CharField()
+    state = serializers.CharField(help_text=f"One of {', '.join(ContactState)}, paused.")
+    lost_at = serializers.DateTimeField(
+        allow_null=True, help_text="While the contact is lost, when it last worked."
+    )
+
+
+class OverviewSerializer(OverviewFindingSerializer):
+    """The state of the region as this node sees it."""
+
+    findings = OverviewFindingSerializer(many=True, help_text="The worst first; empty for none.")
+    buckets_without_remote_copy = _names("Buckets that would be lost with this region.")
+    buckets_with_partial_copy = _names("Buckets of which only some objects have a copy so far.")
+    buckets_needing_no_copy = _names("Buckets without a complete copy that are marked so.")
+    regions = RegionContactSerializer(many=True)
+    checked_at = serializers.DateTimeField()
+    age_seconds = serializers.FloatField(
+        help_text="Age of the oldest information about workers and regions that level rests on."
+    )
+
+
+class OverviewView(APIView):
+    access = Access(read=ANY_LOGIN)
+
+    @operation("overview", answer=OverviewSerializer)
+    def get(self, request: Request) -> Data:
+        """Return what the overview page shows: whether data is at risk, and why."""
+        state = assess()
+        findings = [one for one in (state.headline, *state.findings) if one.tone != "ok"]
+        return {
+            **_finding(state.headline),
+            "findings": list(map(_finding, findings)),
+            "buckets_without_remote_copy": state.copies.missing,
+            "buckets_with_partial_copy": sorted([*state.copies.partial, *state.copies.under_way]),
+            "buckets_needing_no_copy": state.copies.not_needed,
+            "regions": [
+                _region(one.name, state) for one in state.regions if one.sealed_pairing_key
+            ],
+            "checked_at": state.at,
+            "age_seconds": state.age_seconds,
+        }
+
+
+def _finding(finding: Finding) -> Data:
+    return {"level": LEVELS[finding.tone], "headline": finding.headline, "detail": finding.detail}
+
+
+def _region(name: str, state: Assessment) -> Data:
+    contact = state.watch.contacts.get(name)
+    if contact is not None and contact.is_lost:
+        return {"name": name, "state": contact.state, "lost_at": clock.from_ms(contact.since_ms)}
+    known = "paused" if contact is None else contact.state
+    is_stale = contact is not None and state.watch.is_stale
+    return {"name": name, "state": ContactState.UNKNOWN if is_stale else known, "lost_at": None}

@@ -1,0 +1,37 @@
+"""The overview's level and its facts about other regions, as Prometheus metrics."""
+
+from collections.abc import Iterator
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from replication.regions.sync_status.core.region_contact import ContactState
+from rs3gw.console.assessment import assess
+
+LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}
+
+
+def collect() -> Iterator[Metric]:
+    state = assess()
+    yield GaugeMetricFamily(
+        "rs3gw_overview_level", "0 ok, 1 warning, 2 critical.", value=LEVEL_VALUES[state.level]
+    )
+    yield GaugeMetricFamily(
+        "rs3gw_overview_age_seconds",
+        "Age of the oldest information that the level rests on.",
+        value=state.age_seconds,
+    )
+    yield GaugeMetricFamily(
+        "rs3gw_buckets_without_remote_copy",
+        "Buckets that have no copy in another region, and are not marked as needing none.",
+        value=len(state.copies.missing),
+    )
+    reachable = GaugeMetricFamily(
+        "rs3gw_region_reachable",
+        "1 when a paired region and this node reach each other; absent if paused or unknown.",
+        labels=["destination"],
+    )
+    for name, contact in state.watch.contacts.items():
+        is_answering = contact.state is ContactState.ANSWERING and not state.watch.is_stale
+        if is_answering or contact.is_lost:
+            reachable.add_metric([name], float(is_answering))
+    yield reachable

@@ -1,0 +1,219 @@
+"""The overview's findings about other regions: lost contact, failed checks and missing copies."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from urllib.parse import quote
+
+from django.conf import settings
+
+from replication.log.core.link_report_format import ReportedLink
+from replication.log.status.link_reports import LinkReport
+from replication.regions.failover import main_sites, report_exchange
+from replication.regions.sync_status.canaries import LinkSyncStatus
+from replication.regions.sync_status.core.region_contact import Contact, ContactState
+from replication.regions.sync_status.region_watch import WatchReport
+from replication.regions.sync_status.remote_copies import RemoteCopies
+from rs3gw.common import clock
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.buttons import Button, open_list
+from rs3gw.console.core.headline_and_findings import (
+    Finding,
+    ProblemSignals,
+    abbreviated_list,
+    format_change_count,
+    format_waiting_count,
+    since_text,
+)
+from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState
+from rs3gw.monitoring.link_and_node_states import link_from_report
+from rs3gw.storage.models import Bucket
+
+# Regions are asked for their links once a minute.
+REPORT_STALE_SECONDS = 90.0
+ERROR_CHARS_MAX = 200
+OPEN_FAILOVER = Button("Open fail-over", "admin:failover")
+OPEN_BUCKETS = Button("Open buckets", "admin:buckets")
+OPEN_WORK = Button("Open running work", "admin:work")
+ADD_RULE = Button(
+    "Add a rule",
+    "admin:replication_bucketreplicationconfig_add",
+    permission="replication.add_bucketreplicationconfig",
+)
+_ADVICE = {
+    ContactState.ONE_WAY: "It answers, but its changes do not arrive here. Check the network from "
+    "there to here, and the addresses that it has for this region.",
+    ContactState.NO_WORKER: "Its changes do not arrive here. Start rs3gw worker there.",
+    ContactState.RECOVERING: "This ends if it also answers the next check.",
+}
+
+
+def _open_region(name: str) -> Button:
+    return open_list("Open region", "replication_replicationregion", f"?q={quote(name)}")
+
+
+def lost_region_findings(
+    watch: WatchReport, links: Sequence[LinkFacts], now: datetime
+) -> list[Finding]:
+    """Return a finding for each lost region; if there are several, first one that names all."""
+    lost = {name: contact for name, contact in watch.contacts.items() if contact.is_lost}
+    findings = [_lost_region_finding(name, contact, links, now) for name, contact in lost.items()]
+    if len(lost) > 1:
+        headline = f"No contact with {len(lost)} regions: {', '.join(lost)}"
+        detail = "Check this region's own network first."
+        findings.insert(0, Finding("bad", headline, detail, [OPEN_FAILOVER]))
+    return findings
+
+
+def _lost_region_finding(
+    name: str, contact: Contact, links: Sequence[LinkFacts], now: datetime
+) -> Finding:
+    since = since_text(clock.from_ms(contact.since_ms), now)
+    if contact.state is not ContactState.SILENT:
+        detail = f"The contact last worked at {since}. {_ADVICE[contact.state]}"
+        buttons = [_open_region(name), OPEN_FAILOVER]
+        return Finding("bad", f"{name} {contact.problem}", detail, buttons)
+    waiting = sum(link.waiting for link in links if link.key == ("region", name))
+    tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
+    advice, buttons = _failover_advice(name)
+    detail = f"{advice} Last attempt: {contact.error}"
+    return Finding("bad", f"{name} has not answered since {since}{tail}", detail, buttons)
+
+
+def _failover_advice(name: str) -> tuple[str, list[Button]]:
+    if name not in report_exchange.partners():
+        return (
+            "Changes for it are kept. The regions have not agreed on fail-over: if it is lost, "
+            "point its applications at the copies here. When it is back, set up a mirror or share "
+            '"failover" in both regions.',
+            [_open_region(name), OPEN_FAILOVER],
+        )
+    buckets = Bucket.objects.filter(delete_hlc=None)
+    is_main_there = buckets.filter(writes_held_for=name).exists()
+    mains = {decision.current_main for decision in main_sites.decisions_with(name).values()}
+    has_taken_over = mains == {settings.RS3GW_REGION}
+    if is_main_there or (buckets.filter(region=name).exists() and not has_taken_over):
+        first = "Its buckets cannot be written here. " if is_main_there else ""
+        return (
+            f"{first}If it is lost, fail over to this region: the page shows what would be "
+            "missing, and so does rs3gw failover.",
+            [OPEN_FAILOVER, _open_region(name)],
+        )
+    return (
+        "This region keeps working, so no fail-over is needed. New writes have no copy there until "
+        "it is back.",
+        [_open_region(name), OPEN_FAILOVER],
+    )
+
+
+def last_check_text(watch: WatchReport) -> str:
+    if watch.age_seconds is None:
+        return "not checked lately"
+    return f"checked {format_duration(watch.age_seconds)} ago"
+
+
+def link_of_region(report: LinkReport, reported: ReportedLink, watch: WatchReport) -> LinkFacts:
+    """Return a link that another region reported, marked if that report cannot be trusted."""
+    contact = watch.contacts.get(report.name)
+    is_lost = contact is not None and contact.is_lost
+    is_old = is_lost or watch.is_stale or report.age_seconds > REPORT_STALE_SECONDS
+    return replace(
+        link_from_report(reported),
+        target_seconds=settings.RS3GW_LAG_TARGET_SECONDS,
+        is_cut=is_lost and reported.destination == settings.RS3GW_REGION,
+        stale=f"reported {format_duration(report.age_seconds)} ago" if is_old else "",
+    )
+
+
+def contact_findings(
+    watch: WatchReport, reports: Sequence[LinkReport], *, has_worker: bool
+) -> Iterator[Finding]:
+    """Yield what else is known, or not known, about the regions that are not lost."""
+    others = {name: contact for name, contact in watch.contacts.items() if not contact.is_lost}
+    if watch.is_stale:
+        if others and has_worker:
+            headline = f"The state of {abbreviated_list(list(others))} is unknown"
+            detail = f"It was {last_check_text(watch)}. If this lasts, restart this node's worker."
+            yield Finding("warn", headline, detail)
+        return
+    by_name = {report.name: report for report in reports if report.kind == "region"}
+    for name, contact in others.items():
+        if watch.is_awaited(name):
+            yield Finding("warn", f"Waiting for the first answer of {name}")
+        if contact.has_paused:
+            detail = "Its changes wait there until an admin there resumes it."
+            yield Finding("info", f"{name} has paused replication to this region", detail)
+        elif name in by_name:
+            yield from _incoming_link_findings(by_name[name], watch)
+        if contact.nodes_up < contact.nodes:
+            headline = f"{name} has {contact.nodes_up} of {contact.nodes} nodes up"
+            yield Finding("info", headline, "The region still answers.", [_open_region(name)])
+
+
+def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[Finding]:
+    for reported in report.links:
+        link = link_of_region(report, reported, watch)
+        is_late = link.state in (LinkState.FAILING, LinkState.HELD, LinkState.BEHIND)
+        if is_late and link.waiting and link.destination == settings.RS3GW_REGION:
+            yield Finding(
+                "warn",
+                f"This region is {link.lag_text} behind {report.name}: "
+                f"{format_change_count(link.waiting)} waiting there",
+                f"Reported {format_duration(report.age_seconds)} ago. The overview of "
+                f"{report.name} shows why.",
+            )
+
+
+def check_findings(
+    statuses: Sequence[LinkSyncStatus], links: Sequence[LinkFacts], signals: ProblemSignals
+) -> Iterator[Finding]:
+    """Yield the failed canaries and comparisons of `rs3gw sync` that no other finding explains."""
+    quiet = (LinkState.ON_TIME, LinkState.COPYING)
+    working = {link.key for link in links if not link.node and link.state in quiet}
+    for status in statuses:
+        name, evidence = status.destination, status.evidence
+        if evidence.canary_error and (status.kind, name) in working:
+            age = format_duration(evidence.canary_age_seconds or 0.0)
+            detail = f"Last attempt, {age} ago: {evidence.canary_error[:ERROR_CHARS_MAX]}"
+            yield Finding("warn", f"{name} did not store a test write", detail)
+        if evidence.differs and name != signals.differs_from:
+            age = format_duration(evidence.compared_age_seconds or 0.0)
+            model = "replication_copyjob" if status.kind == "region" else "replication_comparison"
+            yield Finding(
+                "warn",
+                f"The last comparison with {name} left differences",
+                f"It ended {age} ago, and lists the keys with the reasons.",
+                [open_list("Open comparisons", model)],
+            )
+
+
+def missing_copy_findings(copies: RemoteCopies) -> Iterator[Finding]:
+    if copies.missing:
+        detail = (
+            f"Lost if this region is lost: {abbreviated_list(copies.missing)}. Add a rule or a "
+            "mirror, or mark a bucket “needs no copy” on its page."
+        )
+        yield Finding("warn", copies.describe_missing(), detail, [ADD_RULE, OPEN_BUCKETS])
+    if copies.under_way:
+        headline = f"Existing objects are still being copied: {abbreviated_list(copies.under_way)}"
+        yield Finding("info", headline, "Until then, their copies are incomplete.", [OPEN_WORK])
+
+
+def all_clear_finding(
+    copies: RemoteCopies, links: Sequence[LinkFacts], *, has_regions: bool
+) -> Finding:
+    """Return the headline for a region without problems; its text is "" if the links say it all."""
+    if not has_regions:
+        detail = f"There is no other region: {copies.describe_missing()}." if copies.missing else ""
+        return Finding("ok", "", detail)
+    left_out = {"Copied only in part": copies.partial, "Marked “needs no copy”": copies.not_needed}
+    detail = " ".join(f"{why}: {abbreviated_list(one)}." for why, one in left_out.items() if one)
+    if copies.partial:
+        return Finding("ok", "All that the rules select has been copied", detail)
+    if copies.not_needed:
+        return Finding("ok", "Every bucket that needs a copy has one in another region", detail)
+    if any(link.kind == "region" for link in links):
+        return Finding("ok", "")
+    if not copies.total:
+        return Finding("ok", "There are no buckets to copy yet")
+    return Finding("ok", "Every bucket has a copy in another region")
