@@ -55,7 +55,7 @@ REASON_CHARS_MAX = 200
 EVENTS_READ_MAX = 10_000
 # A running worker records history every minute; one that starts needs a moment.
 IDLE_AFTER = timedelta(minutes=3)
-WORKER_START = timedelta(seconds=30)
+WORKER_START_TIMEOUTS = 2
 _started_at = clock.monotonic()
 
 
@@ -197,7 +197,8 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
     conflicts, sample = failures.open_conflicts(), link_samples.last_sample()
     uptime = timedelta(seconds=clock.monotonic() - _started_at)
     is_idle = sample is not None and min(uptime, clock.utcnow() - sample.at) > IDLE_AFTER
-    expects_worker = shared_state.has_supervisor() and uptime > WORKER_START
+    start_time = WORKER_START_TIMEOUTS * timedelta(seconds=settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS)
+    expects_worker = shared_state.has_supervisor() and uptime > start_time
     # An unconfirmed node records no samples.
     is_down = (
         (is_idle or expects_worker)

@@ -37,6 +37,7 @@ from rs3gw.common.slots import Slot
 TASK_NAME = "replication.tasks.watch_regions"
 # The timeout of a probe, as a share of the interval.
 PROBE_SHARE = 0.6
+PROBE_SECONDS_MIN = 1.0
 PROBE_SECONDS_MAX = 10.0
 WORKER_CHECK_SECONDS = 0.3
 UPGRADE_CHECK_SECONDS = 600.0
@@ -171,7 +172,8 @@ def _ask_regions(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Conta
 def _ask_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
     if not clients:
         return {}
-    seconds = min(PROBE_SECONDS_MAX, PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS)
+    seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
+    seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
     current = [client for client in clients if not _is_old(client)]
     replies = call_many(current, CONTACT, None, timeout_seconds=seconds)
     _found_old_at.update(dict.fromkeys(replies.refused_with(NOT_FOUND), clock.monotonic()))
