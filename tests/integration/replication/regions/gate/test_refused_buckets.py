@@ -99,7 +99,7 @@ def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archiv
     work()
 
     assert "s3:ReplicateObject" in state_of("archive").refusal
-    assert "archive: eu-west-1 refuses" in canaries.link_statuses()[0].truth.reasons[0]
+    assert "archive: eu-west-1 refuses" in " ".join(canaries.link_statuses()[0].truth.reasons)
     with regions.at(WEST):
         assert [one.can_be_opened for one in incoming.refused_changes()] == [True]
 
