@@ -103,11 +103,11 @@ def _failover_findings() -> Iterator[Finding]:
 def _held_change_findings() -> Iterator[Finding]:
     button, waiting = Button("Decide", "admin:held-changes"), held_changes.waiting()
     if names := [one.bucket for one in waiting if one.kind == held_changes.DELETION]:
-        headline = f"Deleted in the mirror's other region: {_abbreviated_list(names)}"
+        headline = f"Deleted in the mirror's other region: {abbreviated_list(names)}"
         detail = "The copies stay here until an admin approves their removal."
         yield Finding("warn", headline, detail, [button])
     if names := sorted({one.bucket for one in waiting if one.kind != held_changes.DELETION}):
-        headline = f"Changes that weaken protection wait for approval: {_abbreviated_list(names)}"
+        headline = f"Changes that weaken protection wait for approval: {abbreviated_list(names)}"
         detail = "They come from the mirror's other region, and have no effect here until then."
         yield Finding("warn", headline, detail, [button])
 
