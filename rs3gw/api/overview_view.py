@@ -7,9 +7,10 @@ from rest_framework.views import APIView
 from replication.regions.sync_status.core.region_contact import ContactState
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
-from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.console.assessment import LEVELS, Assessment, assess
 from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.usage.region_figures import StorageFigures, storage_figures
 
 
 def _names(help_text: str) -> serializers.ListField:
@@ -34,6 +35,20 @@ class RegionContactSerializer(Serializer):
     )
 
 
+StorageSerializer = serializer_of(
+    StorageFigures,
+    used_bytes="Size of all versions, each counted once.",
+    free_bytes="Size of the new objects that fit; null if objects are kept at an S3 endpoint.",
+    copy_count="Nodes that keep each object.",
+    growth_bytes_per_day="Average of the last week; null until a whole day has been observed.",
+    full_in_days="null unless the region grows or is full.",
+    requests_per_second="S3 requests on all nodes, averaged over 10 seconds.",
+    errors_per_second="Responses with status 5xx.",
+    client_errors_per_second="Responses with status 4xx.",
+    silent_nodes="Members whose requests are left out, and whose disks count as last reported.",
+)
+
+
 class OverviewSerializer(OverviewFindingSerializer):
     """The state of the region as this node sees it."""
 
@@ -42,6 +57,7 @@ class OverviewSerializer(OverviewFindingSerializer):
     buckets_with_partial_copy = _names("Buckets of which only some objects have a copy so far.")
     buckets_needing_no_copy = _names("Buckets without a complete copy that are marked so.")
     regions = RegionContactSerializer(many=True)
+    storage = StorageSerializer()
     checked_at = serializers.DateTimeField()
     age_seconds = serializers.FloatField(
         help_text="Age of the oldest information about workers and regions that level rests on."
@@ -65,6 +81,7 @@ class OverviewView(APIView):
             "regions": [
                 _region(one.name, state) for one in state.regions if one.sealed_pairing_key
             ],
+            "storage": storage_figures(),
             "checked_at": state.at,
             "age_seconds": state.age_seconds,
         }

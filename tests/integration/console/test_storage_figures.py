@@ -91,7 +91,7 @@ def test_rates_cover_last_ten_seconds(node, seconds):
     assert request_rates.recent_rates() == request_rates.Rates(0.1, 0, 0)
 
 
-def test_overview_shows_objects_and_forecast(bucket, put_object, console, monkeypatch):
+def test_overview_shows_objects_and_forecast(bucket, put_object, console, api, monkeypatch):
     monkeypatch.setattr(disk_space, "measure", lambda: (100 * GIB + RESERVE_BYTES, 500 * GIB))
     put_object(bucket, "a")
     usage.measure(seconds_max=60)
@@ -103,6 +103,8 @@ def test_overview_shows_objects_and_forecast(bucket, put_object, console, monkey
     page = console.get("/admin/").text
     assert "in 1 bucket<" in page
     assert "full in about 20 days" in page
+    storage = api.get("/api/overview").json()["storage"]
+    assert (storage["used_bytes"], storage["object_count"], storage["full_in_days"]) == (5, 1, 20)
 
 
 @pytest.mark.parametrize(
