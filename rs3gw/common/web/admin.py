@@ -185,7 +185,8 @@ class Rs3gwModelAdmin(_ModelAdmin):
 
     def response_delete(self, request: HttpRequest, obj_display: str, obj_id: Any) -> HttpResponse:
         messages.success(request, f"Deleted the {self.noun} {obj_display}.")
-        return self.response_post_save_change(request, None)
+        # Subclasses would return to the row, which is gone.
+        return super().response_post_save_change(request, None)
 
     def get_action_choices(
         self, request: HttpRequest, default_choices: Any = None
