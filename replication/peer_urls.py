@@ -5,6 +5,7 @@ from django.urls import path
 from cluster.peer.serving import routes
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
+from replication.regions import share_comparison
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission
@@ -26,6 +27,7 @@ urlpatterns = [
     *routes(regions.canary, regions.trace, permission.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_watch.handle_probe),
+    *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(
         allowed_buckets.handle_region_offer,

@@ -37,13 +37,14 @@ from replication.regions import (
     mirror_terms,
     pairing_keys,
     rule_owners,
+    share_agreements,
 )
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
 from replication.regions.copying.job_scheduler import require_rule, start_resync, with_connection
 from replication.regions.failover import drills, main_sites
-from replication.regions.gate import s3_rules
+from replication.regions.gate import s3_rules, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.mirrors import mirror_states
@@ -60,14 +61,24 @@ from replication.repair.anti_entropy import comparison_jobs, gaps
 from replication.repair.healing import body_checks, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.monitoring import prometheus_metrics
-from rs3gw.notifications import capture, delivery, queue_sync, recovery, status, targets
+from rs3gw.notifications import (
+    capture,
+    delivery,
+    queue_sync,
+    recovery,
+    shared_targets,
+    status,
+    targets,
+)
+from rs3gw.people import one_time_codes
+from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, quota_checks
 from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.tiers import classes
 from rs3gw.s3.tiers import job as tier_job
 from rs3gw.s3.tiers import reading as tier_reading
-from rs3gw.shared_people import people_registers
+from rs3gw.shared_people import arriving_people, people_registers, token_registers, used_codes
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
@@ -81,6 +92,7 @@ def connect() -> None:
     _connect_s3()
     _connect_notifications()
     _connect_monitoring()
+    _connect_shared_settings()
     _define_registers()
     _define_jobs()
 
@@ -185,6 +197,17 @@ def _connect_notifications() -> None:
     measuring.notification_measures.connect(status.alert_measures)
 
 
+def _connect_shared_settings() -> None:
+    people.publish_revocation.connect(token_registers.publish_revocation)
+    one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
+    share_agreements.mark_shared_people.connect(people_registers.publish_changes)
+    share_agreements.mark_shared_targets.connect(shared_targets.mark_shared)
+    shared_settings.admit_person.connect(arriving_people.admit_person)
+    shared_settings.admit_token.connect(token_registers.admit_token)
+    shared_settings.admit_used_code.connect(used_codes.admit_used_code)
+    shared_settings.admit_target.connect(shared_targets.admit_target)
+
+
 def _define_registers() -> None:
     """Define the scopes of replicated settings, and how this node applies their values."""
     applied_registers.define_registers()
@@ -203,6 +226,8 @@ def _define_registers() -> None:
     groups_and_policies.define_registers()
     sessions.define_registers()
     people_registers.define_registers()
+    token_registers.define_registers()
+    used_codes.define_registers()
     registers.define(targets.SCOPE, targets.apply_register)
     registers.define(classes.SCOPE, classes.apply_register)
 

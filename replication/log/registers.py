@@ -57,6 +57,15 @@ def read(scope: str, name: str) -> Value:
     return None if register is None else register.value
 
 
+def read_before(scope: str, name: str, hlc: int) -> Value:
+    """Return the last value that a register had before a time; deletes are skipped."""
+    revisions = RegisterRevision.objects.filter(
+        register__scope=scope, register__name=name, hlc__lt=hlc, is_winner=True, is_deleted=False
+    )
+    value: Value = revisions.order_by("-hlc").values_list("value", flat=True).first()
+    return value
+
+
 def hlc_of(scope: str, name: str) -> int:
     """Return the time of a register's newest write, 0 if there was none."""
     rows = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)

@@ -13,6 +13,7 @@ from django.conf import settings
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
 from replication.log import registers
 from replication.models import RegionPairing, ReplicationRegion
+from replication.regions import mirror_terms
 from replication.regions.core import shares
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import Share
@@ -95,7 +96,23 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     share = shares.share_needed_to_send(scope, name, event.payload.get("value"), to=region_name)
     # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
-    return is_ours and share in shared
+    return share in shared and (is_ours or _is_origin_for(region_name))
+
+
+def _is_origin_for(region_name: str) -> bool:
+    """Return whether a region mirrors this one, and so gets what third regions change here too."""
+    mirror = mirror_terms.active_with(region_name)
+    return mirror is not None and mirror.origin == settings.RS3GW_REGION
+
+
+def keeps_own_settings(*, is_new: bool) -> bool:
+    """Return whether a person or target that is not shared yet stays in this region.
+
+    That is so in a region that has accepted a mirror, except for those made while it is main.
+    """
+    own = settings.RS3GW_REGION
+    accepted = [mirror for mirror in mirror_terms.active() if mirror.origin != own]
+    return any(not is_new or mirror_terms.main_region(mirror) != own for mirror in accepted)
 
 
 def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:

@@ -286,3 +286,32 @@ READ_PIECE = Endpoint(
 REGION_LAG = Endpoint(
     "POST", "/_cluster/lag", request=JSON_OBJECT, answer=_LAGS, timeout_seconds=3.0, scopes=_PAIRED
 )
+
+
+class SettingSummaries(TypedDict):
+    """By scope and name, the fields of a `share_differences.Summary`."""
+
+    scopes: dict[str, dict[str, tuple[str, int, int, str, bool, str]]]
+
+
+class SettingNames(TypedDict):
+    names: dict[str, list[str]]
+    nonce: NotRequired[str]
+
+
+SETTING_SUMMARIES = Endpoint(
+    "POST",
+    "/_cluster/pair/summaries",
+    request=JSON_OBJECT,
+    answer=json_of(SettingSummaries),
+    timeout_seconds=10.0,
+    scopes=_PAIRED,
+)
+RESEND_SETTINGS = Endpoint(
+    "POST",
+    "/_cluster/pair/resend",
+    request=json_of(SettingNames),
+    answer=EMPTY,
+    timeout_seconds=30.0,
+    scopes=_PAIRED,
+)

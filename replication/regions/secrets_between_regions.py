@@ -1,6 +1,6 @@
 """Re-encrypts the secrets in events that pass between regions.
 
-Data keys of objects, secrets of access keys and S3 credentials are sealed with their region's key.
+Data keys of objects, logins, and the secrets of settings are sealed with their region's key.
 They travel sealed with the pairing key. Shared registers also get their home region's name on the
 way; see `core.shares`.
 """
@@ -12,16 +12,21 @@ from typing import Any
 from django.conf import settings
 
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
+from replication.log import registers
 from replication.regions.core import shares
 from rs3gw.common.crypto import keyring, secretbox
 
 PURPOSE = "object-key"
 
-# The secret field of each kind of register, and the purpose that it is sealed for.
-_REGISTER_SECRETS = {
-    "access_key": ("secret", "access-key"),
-    shares.REGION_SCOPE: ("credentials", "s3-credentials"),
+# The secret fields of each kind of register, and the purpose that they are sealed for.
+_REGISTER_SECRETS: Mapping[str, tuple[Sequence[str], str]] = {
+    "access_key": (["secret"], "access-key"),
+    shares.REGION_SCOPE: (["credentials"], "s3-credentials"),
+    shares.PERSON_SCOPE: (["login"], "person"),
+    shares.TARGET_SCOPE: (["target_secret", "token_secret"], "notification-target"),
 }
+# A removed person has no login, and most targets have no token.
+_OPTIONAL_SECRETS = frozenset({"login", "token_secret"})
 
 
 def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
@@ -38,7 +43,7 @@ def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> Replication
         plain = secretbox.unseal_from_cluster(text, purpose=purpose)
         return secretbox.seal_with(pairing_secret, plain, purpose=purpose)
 
-    return _converted_register(event, shares.exported_name, reseal)
+    return _converted_register(_with_home_of_deleted(event), shares.exported_name, reseal)
 
 
 def unseal_from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
@@ -82,11 +87,26 @@ def _converted_register(
     if (scope, name) != old:
         payload |= {"scope": scope, "name": name}
         key = f"{scope}/{name}"
-    secret, value = (
-        _REGISTER_SECRETS.get(shares.home_scope_of(scope, name)),
-        payload.get("value"),
-    )
-    if secret is not None and isinstance(value, Mapping):
-        field, purpose = secret
-        payload["value"] = {**value, field: reseal(str(value.get(field, "")), purpose)}
+    value = payload.get("value")
+    if isinstance(value, Mapping):
+        payload["value"] = convert_secrets(shares.home_scope_of(scope, name), value, reseal)
     return replace(event, key=key, payload=payload)
+
+
+def convert_secrets(
+    scope: str, value: Mapping[str, Any], convert: Callable[[str, str], str]
+) -> dict[str, Any]:
+    """Return a register's value after `convert(text, purpose)` has replaced each secret."""
+    fields, purpose = _REGISTER_SECRETS.get(scope, ((), ""))
+    present = [field for field in fields if value.get(field) or field not in _OPTIONAL_SECRETS]
+    return {**value, **{field: convert(str(value.get(field, "")), purpose) for field in present}}
+
+
+def _with_home_of_deleted(event: ReplicationEvent) -> ReplicationEvent:
+    """Say whose target is deleted, because the other region may have its own of that name."""
+    payload = event.payload
+    is_deleted = payload["scope"] == shares.TARGET_SCOPE and payload.get("value") is None
+    if not is_deleted or "home" in payload:
+        return event
+    former = registers.read_before(shares.TARGET_SCOPE, str(payload["name"]), event.hlc) or {}
+    return replace(event, payload={**payload, "home": former.get("home", "")})

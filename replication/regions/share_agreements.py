@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from django.conf import settings
+from django.db.models import Q
 
+from cluster import selectors as cluster
 from cluster import transport as cluster_transport
 from cluster.rpc import call
 from replication.log import registers
@@ -33,8 +35,13 @@ from replication.regions.region_endpoints import SHARES
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, rows
 from rs3gw.storage.models import ClockShard
+
+# These mark the people and targets that this region shares, which also sends them.
+mark_shared_people: Slot[[], object] = Slot()
+mark_shared_targets: Slot[[str], None] = Slot()
 
 
 def share_with_region(
@@ -58,6 +65,9 @@ def share_with_region(
             f"The mirror with {region.name} needs the shares {', '.join(sorted(needed))}. "
             "Keep them, or end the mirror first."
         )
+    added = (wanted & core.NEEDS_FEATURE).difference(offered_shares(region.name)[0])
+    if added and (older := cluster.nodes_without(core.FEATURE)):
+        raise ControlError(f"Upgrade {', '.join(older)} before you share {min(added)}.")
     save_offer(region.name, wanted, author=author)
     try:
         exchange_offers(region, author=author)
@@ -161,11 +171,22 @@ def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) 
 def _republish_settings(begun: Collection[Share], author: str) -> None:
     """Write newly shared settings again, so that lanes send them."""
     scopes = [scope for scope, share in core.SCOPES.items() if share in begun]
-    for row in list(Register.objects.filter(scope__in=scopes, is_deleted=False)):
+    # Tokens may have been revoked while nothing was shared.
+    is_wanted = Q(is_deleted=False) | Q(scope=core.TOKEN_SCOPE)
+    for row in list(Register.objects.filter(is_wanted, scope__in=scopes)):
         if row.scope == core.RULE_SCOPE:
             _put_own_rule(row.name, row.value or {}, author)
-        else:
-            put_register(scope=row.scope, name=row.name, value=row.value or {}, author=author)
+        elif not core.stays_in_region(row.scope, row.value):
+            put_register(scope=row.scope, name=row.name, value=row.value, author=author)
+    mark_shared(begun, author)
+
+
+def mark_shared(shares: Collection[Share], author: str) -> None:
+    """Send the people and targets that should be shared, and have not been so far."""
+    if Share.PEOPLE in shares:
+        mark_shared_people()
+    if Share.TARGETS in shares:
+        mark_shared_targets(author)
 
 
 def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:

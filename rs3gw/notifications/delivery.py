@@ -23,9 +23,8 @@ from rs3gw.notifications import clients, queue, queue_sync, recovery
 from rs3gw.notifications.core.event_messages import EventFacts, Message, event_message
 from rs3gw.notifications.core.holding import HoldPeriod
 from rs3gw.notifications.core.minio_messages import minio_message
-from rs3gw.notifications.core.target_settings import S3
+from rs3gw.notifications.core.target_settings import S3, TARGETS_MAX
 from rs3gw.notifications.models import NotificationTarget
-from rs3gw.notifications.targets import TARGETS_MAX
 
 logger = logging.getLogger(__name__)
 LEASE_SECONDS = 30.0

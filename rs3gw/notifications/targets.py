@@ -8,21 +8,21 @@ from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes import register_writes, write_modes
 from replication.models import Register
+from replication.regions.core.shares import TARGET_SCOPE
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications import clients, queue, queue_sync, recovery, status
+from rs3gw.notifications import clients, queue, queue_sync, recovery, shared_targets, status
 from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.core.event_messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
-from rs3gw.notifications.core.target_settings import BadTarget
+from rs3gw.notifications.core.target_settings import TARGETS_MAX, BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.storage.core.siblings import Stamp
 
-SCOPE = "notification_target"
+SCOPE = TARGET_SCOPE
 FORMATS_FEATURE = "notification_formats"
 _TOKEN = "token_secret"  # noqa: S105  (the name of a field)
-TARGETS_MAX = 50
 WEBHOOK_SECRET_CHARS_MIN = 16
 
 
@@ -74,6 +74,8 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         raise BadTarget(
             f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
         )
+    if home := shared_targets.home_of(name):
+        fields["home"] = home
     event = register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
     write_modes.wait_for_members(event)
     return generated

@@ -100,6 +100,10 @@ class PersonForm(RoleForm):
         return cleaned
 
 
+def _may_manage(request: HttpRequest, user: Model | None) -> bool:
+    return not isinstance(user, User) or services.may_manage(request.user, user)
+
+
 @admin.register(User)
 class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     nouns = ("person", "people")
@@ -130,6 +134,19 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
             super().get_queryset(request).prefetch_related("groups", "authenticator_set", "person")
         )
 
+    def has_change_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
+        return super().has_change_permission(request) and _may_manage(request, obj)
+
+    def has_delete_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
+        return super().has_delete_permission(request) and _may_manage(request, obj)
+
+    def _manageable(self, request: HttpRequest, queryset: QuerySet[User]) -> list[User]:
+        """Return the selected people; none, with a message, if one of them may not be changed."""
+        if all(services.may_manage(request.user, user) for user in queryset):
+            return list(queryset)
+        self.message_user(request, services.OWN_PERSON_REFUSAL, "error")
+        return []
+
     @admin.display(description="Role")
     def role(self, user: User) -> SafeString:
         role = services.role_of(user)
@@ -153,7 +170,10 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     @admin.action(description="Remove the second factor (if it was lost)", permissions=["change"])
     def take_second_factor(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
-        for user in queryset:
+        people = self._manageable(request, queryset)
+        if not people:
+            return
+        for user in people:
             services.remove_second_factor(user)
         self.message_user(
             request,
@@ -163,13 +183,15 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     @admin.display(description="Logs in on")
     def nodes(self, user: User) -> str:
+        if services.is_shared_with_regions(user):
+            return "all nodes, and regions that share people"
         return "all nodes" if services.person_of(user).shared_name else "this node only"
 
     @admin.action(
         description="Use on all nodes, replacing people with the same name", permissions=["change"]
     )
     def share(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
-        for user in queryset:
+        for user in self._manageable(request, queryset):
             try:
                 services.share_with_all_nodes(user)
                 self.message_user(
@@ -180,6 +202,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     def save_model(self, request: HttpRequest, obj: User, form: Any, change: bool) -> None:  # noqa: FBT001
         obj.save()
+        if not change:
+            services.inherit_sharing(obj, creator=request.user)
         services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
 
@@ -202,6 +226,13 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
         """Admins may delete any token, others their own."""
         is_own = isinstance(obj, ApiToken) and obj.user_id == request.user.pk
         return is_own or request.user.has_perm("people.delete_apitoken")
+
+    def delete_model(self, request: HttpRequest, obj: ApiToken) -> None:
+        services.revoke_token(obj)
+
+    def delete_queryset(self, request: HttpRequest, queryset: QuerySet[ApiToken]) -> None:
+        for token in queryset:
+            services.revoke_token(token)
 
 
 @finder("People", icon="people", right="auth.view_user", rank=70)

@@ -13,6 +13,8 @@ class Person(models.Model):
         digest: Hash of the data that was shared last, to notice changes.
         is_copy: Whether the person came from another node.
         replaces: Whether an admin has just chosen this one to replace others of the name.
+        is_shared_with_regions: True if paired regions know and may change the person; False if this
+            region keeps them to itself; None while nothing has decided that.
     """
 
     user = models.OneToOneField(settings.AUTH_USER_MODEL, null=True, on_delete=models.SET_NULL)
@@ -22,6 +24,7 @@ class Person(models.Model):
     digest = models.CharField(max_length=64, default="")
     is_copy = models.BooleanField(default=False)
     replaces = models.BooleanField(default=False)
+    is_shared_with_regions = models.BooleanField(null=True, default=None, db_default=None)
 
     def __str__(self) -> str:
         return str(self.user or self.shared_name)
@@ -49,3 +52,8 @@ class ApiToken(models.Model):
 
     def __str__(self) -> str:
         return self.name or f"token of {self.user}"
+
+    @property
+    def public_id(self) -> int:
+        """A number that is the same on all nodes, unlike the primary key."""
+        return int(f"1{self.digest[:12]}", 16)

@@ -6,7 +6,6 @@ from datetime import timedelta
 from typing import Any
 
 from allauth.account.adapter import get_adapter
-from allauth.mfa.base.forms import AuthenticateForm
 from allauth.mfa.models import Authenticator
 from django.conf import settings
 from django.contrib.auth.models import Group, Permission, User
@@ -18,13 +17,21 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.slots import Slot
 from rs3gw.people.core.roles import Role, permissions_of
 from rs3gw.people.models import ApiToken, Person
+from rs3gw.people.one_time_codes import AuthenticateForm
 
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
 # Only people read the time of the last use, so one write a minute is enough.
 LAST_USED_INTERVAL_SECONDS = 60
+OWN_PERSON_REFUSAL = (
+    "This person belongs to this region alone, and your login is shared with another region. "
+    "Ask one of this region's own admins."
+)
+# Revokes the token with a digest on all other nodes.
+publish_revocation: Slot[[str], None] = Slot()
 
 
 class LoginRefusedError(Rs3gwError):
@@ -103,6 +110,27 @@ def can_be_shared(user: Any) -> bool:
     return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
 
 
+def is_shared_with_regions(user: Any) -> bool:
+    """Return whether another region knows a person's login, and may change it."""
+    return person_of(user).is_shared_with_regions is True
+
+
+def is_kept_in_region(user: Any) -> bool:
+    return person_of(user).is_shared_with_regions is False
+
+
+def may_manage(admin: Any, user: User) -> bool:
+    """Return False if a login that another region controls would change a standby's own person."""
+    return not (is_shared_with_regions(admin) and is_kept_in_region(user))
+
+
+def inherit_sharing(user: User, *, creator: Any) -> None:
+    """Share a new person if their creator is shared, who must not gain a login of the region."""
+    if is_shared_with_regions(creator):
+        shared = {"is_shared_with_regions": True}
+        user.person, _ = Person.objects.update_or_create(user=user, defaults=shared)
+
+
 def share_with_all_nodes(user: User) -> None:
     """Let a person replace those of the same name on the other nodes of the region."""
     if not settings.RS3GW_CLUSTER_ENABLED:
@@ -163,7 +191,8 @@ def make_token(
     """
     now = clock.utcnow()
     user_tokens = ApiToken.objects.filter(user=user)
-    user_tokens.filter(expires_at__lt=now).delete()
+    for expired in user_tokens.filter(expires_at__lt=now):
+        revoke_token(expired)
     if user_tokens.count() >= TOKENS_MAX:
         raise TooManyTokensError
     audit_trail.record_change(
@@ -179,6 +208,12 @@ def make_token(
         expires_at=now + timedelta(seconds=lifetime_seconds) if lifetime_seconds else None,
     )
     return row, text
+
+
+def revoke_token(token: ApiToken) -> None:
+    """Delete a token on every node, and in the regions that share its person."""
+    publish_revocation(token.digest)
+    ApiToken.objects.filter(digest=token.digest).delete()
 
 
 def find_valid_token(text: str) -> ApiToken | None:
@@ -240,8 +275,14 @@ def remove_person(user: User) -> None:
 
 def check_not_last_admin(user: User) -> None:
     admins = User.objects.filter(is_superuser=True, is_active=True)
-    if user.is_superuser and not admins.exclude(pk=user.pk).exists():
+    others = admins.exclude(pk=user.pk)
+    if user.is_superuser and not others.exists():
         raise LastAdminError
+    own_admins = others.exclude(person__is_shared_with_regions=True)
+    if user.is_superuser and is_kept_in_region(user) and not own_admins.exists():
+        raise LastAdminError(
+            "This is the last admin whom no other region can change. Create another one first."
+        )
 
 
 def has_second_factor(user: User) -> bool:

@@ -5,12 +5,21 @@ from contextlib import suppress
 from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse
 
+from replication.log.writes import write_modes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_log
 from rs3gw.common.web.middleware import Respond
 from rs3gw.shared_people import people_registers
 
-PEOPLE_PATHS = ("/admin/auth/", "/admin/account/", "/admin/password_change/", "/api/people")
+PEOPLE_PATHS = (
+    "/admin/auth/",
+    "/admin/account/",
+    "/admin/password_change/",
+    "/api/people",
+    "/api/token",
+)
+# The response waits until the members have this many changes; a login makes one or two.
+AWAITED_EVENTS_MAX = 3
 
 
 def share_people(get_response: Respond) -> Respond:
@@ -22,7 +31,8 @@ def share_people(get_response: Respond) -> Respond:
         if is_change and request.path.startswith(PEOPLE_PATHS):
             # The worker tries again, and logs what fails.
             with suppress(Rs3gwError, DatabaseError):
-                people_registers.publish_changes()
+                for event in people_registers.publish_changes()[-AWAITED_EVENTS_MAX:]:
+                    write_modes.wait_for_members(event)
         return response
 
     return respond

@@ -2,7 +2,9 @@
 
 Pages of Django and allauth, the REST API and commands all change people, so `publish_changes`
 compares each person with the last shared state. A node keeps its own person when another one has
-the name in the region, until an admin chooses. Tokens, sessions and single sign-on stay local.
+the name in the region, until an admin chooses. Sessions and single sign-on stay local.
+
+Paired regions that share people get the registers that are marked `is_shared`.
 """
 
 import hashlib
@@ -17,18 +19,23 @@ from django.contrib.auth.models import Group, User
 from django.db import transaction
 
 from cluster import selectors as cluster
+from replication.core.events import ReplicationEvent
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
+from replication.regions import pairing_keys
+from replication.regions.core.shares import PERSON_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
+from rs3gw.shared_people import token_registers
 
-SCOPE = PURPOSE = "person"
+SCOPE = PURPOSE = PERSON_SCOPE
 PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
 PROFILE_FIELDS = ("password", "email", "first_name", "last_name")
+RECOVERY_CODES = "recovery_codes"
 ROLES = (Role.VIEWER, Role.OPERATOR)
 Value = Mapping[str, Any]
 
@@ -53,38 +60,57 @@ def define_registers() -> None:
     registers.define(SCOPE, _apply_register, keeps=keeps)
 
 
-def publish_changes() -> None:
-    """Replicate local changes of people to the other nodes."""
-    if (
-        not settings.RS3GW_CLUSTER_ENABLED
-        or cluster.write_refusal_reason()
-        or not any(_pending_changes())
-    ):
-        return
+def publish_changes() -> list[ReplicationEvent]:
+    """Replicate local changes of people and tokens to the other nodes; return their events."""
+    has_others = settings.RS3GW_CLUSTER_ENABLED or pairing_keys.partners(Share.PEOPLE)
+    if not has_others or cluster.write_refusal_reason() or not any(_pending_changes()):
+        return []
     # The audit log has these changes already, so the ones gathered here are dropped.
     with audit_trail.collect_changes(), transaction.atomic():
         list(User.objects.select_for_update().order_by("pk"))
-        for change in _pending_changes():
-            change()
+        return [event for change in _pending_changes() if (event := change())]
 
 
-def _pending_changes() -> Iterator[Callable[[], None]]:
+def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     for person in Person.objects.exclude(shared_name="").select_related("user"):
         if person.user is None or person.user.username != person.shared_name:
             yield partial(_publish_removal, person)
     shared: dict[str, Value] = registers.read_all([SCOPE])
+    has_partners = bool(pairing_keys.partners(Share.PEOPLE))
     # Older releases would refuse the registers, which an operator would see as failures.
-    may_begin = cluster.quorum_size() > 1 and not cluster.nodes_without("people")
+    may_begin = (has_partners or cluster.quorum_size() > 1) and not cluster.nodes_without("people")
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
         person, value = services.person_of(user), shared.pop(user.username, {})
-        is_changed = person.shared_name and person.digest != _digest(_login_data(user))
         is_new = may_begin and services.can_be_shared(user) and _is_name_available(user, value)
-        if is_changed or is_new or person.replaces:
+        sharing = person.is_shared_with_regions
+        if has_partners and sharing is None:
+            sharing = _decide_sharing(person, is_new=is_new)
+            if sharing is not None:
+                yield partial(_save_sharing, user, is_shared=sharing)
+        is_changed = person.shared_name and person.digest != _digest(_login_data(user))
+        is_unmarked = person.shared_name and sharing and not value.get("is_shared")
+        if is_changed or is_new or is_unmarked or person.replaces:
             yield partial(_publish_person, user, value)
     for name, value in shared.items():
         if value["login"]:
             yield partial(_apply_register, name, value)
+    yield from token_registers.pending_changes()
+
+
+def _decide_sharing(person: Person, *, is_new: bool) -> bool | None:
+    """Return whether the regions that share people get this one; None to decide later.
+
+    The decision is final, so that another region cannot lift it by ending the mirror.
+    """
+    if pairing_keys.keeps_own_settings(is_new=is_new):
+        return False
+    return True if person.shared_name or is_new else None
+
+
+def _save_sharing(user: User, *, is_shared: bool) -> None:
+    fields = {"is_shared_with_regions": is_shared}
+    user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
 
 
 def _is_name_available(user: User, value: Value) -> bool:
@@ -95,29 +121,38 @@ def _is_name_available(user: User, value: Value) -> bool:
     return not is_first_admin and clock.to_ms(user.date_joined) > value["removed_ms"]
 
 
-def _publish_person(user: User, former: Value) -> None:
+def _publish_person(user: User, former: Value) -> ReplicationEvent:
     person, login = services.person_of(user), _login_data(user)
     rank, replaces = Rank(*former.get("rank", ())), person.replaces
     if person.shared_name and former and not replaces:
-        rights_changes = rank.rights_changes + (login["rights"] != _decrypt_login(former)["rights"])
+        rights_changes = rank.rights_changes + (login["rights"] != decrypt_login(former)["rights"])
         rank = rank._replace(rights_changes=rights_changes, changes=rank.changes + 1)
         replaces = former["replaces"]
     else:
         generation = rank.generation + bool(former or replaces)
         rank = Rank(generation, seniority=-clock.to_ms(user.date_joined))
     person.origin, person.replaces = _origin_id(user), False
+    removed_origins = former.get("removed_origins", [])
+    if former.get("is_shared") and former["login"] and former["origin"] != person.origin:
+        # Other regions replace a person only by a successor.
+        removed_origins = [*removed_origins, former["origin"]]
     person.save()
     value = {
         "rank": list(rank),
         "origin": person.origin,
         "replaces": replaces,
-        "removed_origins": former.get("removed_origins", []),
+        "removed_origins": removed_origins,
+        **_sharing_mark(person),
         "login": secretbox.seal_for_cluster(json.dumps(login).encode(), purpose=PURPOSE),
     }
-    put_register(scope=SCOPE, name=user.username, value=value)
+    return put_register(scope=SCOPE, name=user.username, value=value)
 
 
-def _publish_removal(person: Person) -> None:
+def _sharing_mark(person: Person) -> Value:
+    return {"is_shared": True} if person.is_shared_with_regions else {}
+
+
+def _publish_removal(person: Person) -> ReplicationEvent:
     former: Value = registers.read(SCOPE, person.shared_name) or {}
     value = {
         "rank": list(Rank(*former.get("rank", ()))._replace(is_removed=True)),
@@ -126,11 +161,12 @@ def _publish_removal(person: Person) -> None:
         "removed_origins": [*former.get("removed_origins", []), person.origin],
         "removed_ms": clock.now_ms(),
         "login": "",
+        **_sharing_mark(person),
     }
     # A person who was renamed is a new one to the other nodes.
     Person.objects.filter(pk=person.pk).update(shared_name="", origin="", is_copy=False)
     Person.objects.filter(user=None, shared_name="").delete()
-    put_register(scope=SCOPE, name=person.shared_name, value=value)
+    return put_register(scope=SCOPE, name=person.shared_name, value=value)
 
 
 def _apply_register(name: str, value: Any) -> None:
@@ -142,7 +178,8 @@ def _apply_register(name: str, value: Any) -> None:
         is_same = origin == value["origin"]
         is_obsolete = services.person_of(user).is_copy or origin in value["removed_origins"]
         Person.objects.filter(user=user).update(shared_name="")
-        if not (is_same or is_obsolete or value["replaces"]):
+        is_protected = value.get("is_shared") and services.is_kept_in_region(user)
+        if is_protected or not (is_same or is_obsolete or value["replaces"]):
             return
         if not value["login"]:
             Person.objects.filter(user=user).delete()
@@ -150,12 +187,13 @@ def _apply_register(name: str, value: Any) -> None:
         elif not is_same:
             _revoke_replaced_access(user, value)
     if value["login"]:
-        _save_user(user or User(username=name), _decrypt_login(value), value["origin"])
+        _save_user(user or User(username=name), value)
+        token_registers.apply_tokens_of(value["origin"])
 
 
 def _revoke_replaced_access(user: Any, value: Value) -> None:
     """Keep the tokens of scripts only where an admin has merged two people of the same role."""
-    before, after = _login_data(user)["rights"], _decrypt_login(value)["rights"]
+    before, after = _login_data(user)["rights"], decrypt_login(value)["rights"]
     if not value["replaces"] or any(
         before[name] != after[name] for name in (*PERMISSION_FIELDS, "groups")
     ):
@@ -164,7 +202,8 @@ def _revoke_replaced_access(user: Any, value: Value) -> None:
     user.user_permissions.clear()
 
 
-def _save_user(user: Any, login: Value, origin: str) -> None:
+def _save_user(user: Any, value: Value) -> None:
+    login, origin = decrypt_login(value), value["origin"]
     rights, person = login["rights"], services.person_of(user)
     person.is_copy |= user.pk is None
     for field in (*PERMISSION_FIELDS, *PROFILE_FIELDS):
@@ -173,13 +212,26 @@ def _save_user(user: Any, login: Value, origin: str) -> None:
     user.groups.remove(*Group.objects.filter(name__in=ROLES))
     user.groups.add(*Group.objects.filter(name__in=rights["groups"]))
     user.authenticator_set.exclude(type__in=login["factors"]).delete()
-    for kind, data in login["factors"].items():
+    factors = _with_used_recovery_codes(login["factors"], _login_data(user)["factors"])
+    for kind, data in factors.items():
         sealed = _convert_secrets(data, services.encrypt_factor)
         user.authenticator_set.update_or_create(type=kind, defaults={"data": sealed})
     person.user, person.needs_second_factor = user, rights["needs_second_factor"]
+    if value.get("is_shared") or person.origin != origin:
+        person.is_shared_with_regions = value.get("is_shared")
     person.shared_name, person.origin = user.username, origin
-    person.digest = _digest(_login_data(user))
+    # With the factors as they arrived, so that codes which only this node knows as used are sent.
+    person.digest = _digest({**_login_data(user), "factors": login["factors"]})
     person.save()
+
+
+def _with_used_recovery_codes(arrived: Value, known: Value) -> Value:
+    """Keep recovery codes used that the writer of the arriving factors did not know about."""
+    theirs, ours = arrived.get(RECOVERY_CODES), known.get(RECOVERY_CODES)
+    if not theirs or not ours or "seed" not in ours or theirs.get("seed") != ours["seed"]:
+        return arrived
+    used_mask = theirs["used_mask"] | ours["used_mask"]
+    return {**arrived, RECOVERY_CODES: {**theirs, "used_mask": used_mask}}
 
 
 def _login_data(user: Any) -> dict[str, Any]:
@@ -213,7 +265,7 @@ def _origin_id(user: User) -> str:
     return services.person_of(user).origin or new_origin
 
 
-def _decrypt_login(value: Value) -> Any:
+def decrypt_login(value: Value) -> Any:
     return json.loads(secretbox.unseal_from_cluster(value["login"], purpose=PURPOSE))
 
 

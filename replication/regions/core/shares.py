@@ -36,6 +36,12 @@ _BIG_NUMBERS = frozenset(
 SHARED_SCOPE = "shared"
 REGION_SCOPE = "region"
 RULE_SCOPE = "rule"
+PERSON_SCOPE = "person"
+TOKEN_SCOPE = "api_token"  # noqa: S105  (names a kind of register)
+USED_CODE_SCOPE = "used_code"
+TARGET_SCOPE = "notification_target"
+# The label of nodes that know the kinds in `NEEDS_FEATURE`, and replicate API tokens.
+FEATURE = "people-shares"
 _NAME = re.compile(r"[^/\x00-\x1f]{1,63}")
 # The kinds of settings that a region offers to share, each with its start in ms since 1970.
 Shares = Mapping[str, int]
@@ -109,6 +115,7 @@ class Share(StrEnum):
     FAILOVER = "failover"
     PEOPLE = "people"
     TARGETS = "targets"
+    SESSIONS = "sessions"
 
 
 MEANINGS: Mapping[Share, str] = {
@@ -120,9 +127,12 @@ MEANINGS: Mapping[Share, str] = {
     Share.PEOPLE: "people who log in to the admin, with their passwords, roles, second factors "
     "and API tokens",
     Share.TARGETS: "notification targets, with their secrets",
+    Share.SESSIONS: "revocations of temporary credentials",
 }
-# What both regions of a mirror share.
-MIRROR_SHARES = frozenset({Share.USERS, Share.PEOPLE, Share.TARGETS, Share.FAILOVER})
+NEEDS_FEATURE = frozenset({Share.PEOPLE, Share.TARGETS, Share.SESSIONS})
+# What both regions of a mirror share. Storage classes are left out on purpose: both copies of an
+# object would be at one endpoint, where either region could delete them.
+MIRROR_SHARES = frozenset({Share.USERS, Share.FAILOVER, *NEEDS_FEATURE})
 SCOPES = {
     "s3_policy": Share.USERS,
     "s3_group": Share.USERS,
@@ -130,7 +140,15 @@ SCOPES = {
     "access_key": Share.USERS,
     REGION_SCOPE: Share.REGIONS,
     RULE_SCOPE: Share.RULES,
+    PERSON_SCOPE: Share.PEOPLE,
+    TOKEN_SCOPE: Share.PEOPLE,
+    USED_CODE_SCOPE: Share.PEOPLE,
+    TARGET_SCOPE: Share.TARGETS,
+    "session_end": Share.SESSIONS,
 }
+# A value of these kinds without this field is the region's own: it is not sent, and no other
+# region can change it.
+_MARKS = {Share.PEOPLE: "is_shared", Share.TARGETS: "home"}
 HOMED: Mapping[Share, str] = {Share.REGIONS: REGION_SCOPE, Share.RULES: RULE_SCOPE}
 
 
@@ -191,11 +209,17 @@ def home_scope_of(scope: str, name: str) -> str:
     return name.partition("/")[0] if scope.startswith(f"{SHARED_SCOPE}:") else scope
 
 
+def stays_in_region(scope: str, value: Mapping[str, Any] | None) -> bool:
+    """Return whether a value is a person, token or target that its region keeps to itself."""
+    mark = _MARKS.get(SCOPES[scope]) if scope in SCOPES else None
+    return value is not None and mark is not None and not value.get(mark)
+
+
 def share_needed_to_send(
     scope: str, name: str, value: Mapping[str, Any] | None, *, to: str
 ) -> Share | None:
     """Return the kind that must be shared for region `to` to get a change; None for never."""
-    if value is not None and value.get("is_withdrawn"):
+    if stays_in_region(scope, value) or (value is not None and value.get("is_withdrawn")):
         return None
     if scope.startswith(f"{SHARED_SCOPE}:") and scope != f"{SHARED_SCOPE}:{to}":
         return None

@@ -18,7 +18,7 @@ from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
 from replication.regions import mirror_terms, pairing_keys, secrets_between_regions
 from replication.regions.delete_guard import delete_counts
-from replication.regions.gate import change_rights, destination_buckets, mirror_changes, protection
+from replication.regions.gate import change_rights, destination_buckets, mirror_changes, protection, shared_settings
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
@@ -54,7 +54,9 @@ class Gate:
             checked = self._check(event)
             if isinstance(checked, Refusal):
                 return self._result(event, checked)
-            return secrets_between_regions.unseal_from_region(checked, self._secrets)
+            opened = secrets_between_regions.unseal_from_region(checked, self._secrets)
+            checked = shared_settings.admit(opened) if event.kind in REGISTER_KINDS else opened
+            return self._result(event, checked) if isinstance(checked, Refusal) else checked
         except SealError as error:
             return self._result(event, Refusal("parked", Cause.SEALED, error.message))
         except _MALFORMED as error:

@@ -38,6 +38,7 @@ HELP = {
     "retention_days": "Events that have waited longer are dropped.",
     "queue_limit": "When more events wait, the oldest are dropped. Each takes about 400 bytes.",
 }
+TARGETS_MAX = 50
 TOKEN_CHARS_MAX = 8000
 _MAXIMA = {"retention_days": 90, "queue_limit": 10_000_000}
 # What may follow the host of a broker, as a pattern and in words.

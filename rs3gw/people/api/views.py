@@ -5,11 +5,12 @@ from typing import Any, cast
 from django.contrib.auth.models import User
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
+from django.db import transaction
 from django.db.models import QuerySet
 from drf_spectacular.extensions import OpenApiAuthenticationExtension
 from rest_framework import exceptions, mixins, serializers, viewsets
 from rest_framework.decorators import action
-from rest_framework.permissions import AllowAny
+from rest_framework.permissions import SAFE_METHODS, AllowAny
 from rest_framework.request import Request
 from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
@@ -64,6 +65,8 @@ class SecretTokenSerializer(serializers.Serializer[Any]):
 class TokenSerializer(serializers.ModelSerializer[ApiToken]):
     """A token without its secret."""
 
+    id = serializers.IntegerField(source="public_id", read_only=True)
+
     class Meta:
         model = ApiToken
         fields = ["id", "name", "role", "created_at", "expires_at", "last_used_at"]
@@ -110,6 +113,16 @@ class TokenViewSet(
         if getattr(self, "swagger_fake_view", False):
             return ApiToken.objects.none()
         return ApiToken.objects.filter(user=cast(User, self.request.user))
+
+    def get_object(self) -> ApiToken:
+        # Programs may have stored the primary key, which was the id once.
+        for token in self.get_queryset():
+            if self.kwargs["pk"] in (str(token.public_id), str(token.pk)):
+                return token
+        raise exceptions.NotFound
+
+    def perform_destroy(self, instance: ApiToken) -> None:
+        services.revoke_token(instance)
 
     @operation(body=TokenWishSerializer, answer=SecretTokenSerializer, status=201)
     def create(self, request: Request, data: Data) -> object:
@@ -192,17 +205,24 @@ class PersonViewSet(
     lookup_field = "username"
     lookup_value_regex = "[^/]+"
 
+    def check_object_permissions(self, request: Request, obj: User) -> None:
+        super().check_object_permissions(request, obj)
+        if request.method not in SAFE_METHODS and not services.may_manage(request.user, obj):
+            raise exceptions.PermissionDenied(services.OWN_PERSON_REFUSAL)
+
     @operation(body=NewPersonSerializer, answer=PersonSerializer, status=201)
     def create(self, request: Request, data: Data) -> object:
         """Create a person; without a password they can only use single sign-on."""
         if User.objects.filter(username=data["username"]).exists():
             raise serializers.ValidationError({"username": ["This user name is taken."]})
-        user = services.make_person(
-            username=data["username"],
-            role=Role(data["role"]),
-            password=data.get("password", ""),
-            email=data.get("email", ""),
-        )
+        with transaction.atomic():
+            user = services.make_person(
+                username=data["username"],
+                role=Role(data["role"]),
+                password=data.get("password", ""),
+                email=data.get("email", ""),
+            )
+            services.inherit_sharing(user, creator=request.user)
         return services.change_person(
             user,
             is_active=data.get("is_active"),

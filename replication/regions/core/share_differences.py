@@ -1,0 +1,140 @@
+"""Compares the shared settings of two regions, and decides which region sends one again."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
+
+CLASS_SCOPE = "storage_class"
+NAMES_MAX = 100
+# The name and the label of each compared scope.
+KINDS = {
+    "s3_user": ("users", "Accounts and users"),
+    "access_key": ("access_keys", "Access keys"),
+    "s3_group": ("groups", "Groups"),
+    "s3_policy": ("policies", "Policies"),
+    "session_end": ("revoked_sessions", "Revoked sessions"),
+    PERSON_SCOPE: ("people", "People"),
+    TOKEN_SCOPE: ("api_tokens", "API tokens"),
+    TARGET_SCOPE: ("targets", "Notification targets"),
+    CLASS_SCOPE: ("storage_classes", "Storage classes"),
+}
+
+
+class Summary(NamedTuple):
+    """One setting of a region, without its content.
+
+    Attributes:
+        digest: Of the content; "" if the setting was deleted.
+        identity: Distinguishes people or targets of the same name.
+        is_own: Whether its region keeps it to itself.
+        label: How people know it, if not by its name.
+    """
+
+    digest: str
+    hlc: int = 0
+    revocations: int = 0
+    identity: str = ""
+    is_own: bool = False
+    label: str = ""
+
+
+Summaries = Mapping[str, Summary]
+_ABSENT = Summary("", hlc=-1)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Difference:
+    """How one kind of settings compares in two regions.
+
+    Attributes:
+        count_here, count_there: Without those that a region keeps to itself.
+        different: How many are missing on one side or differ; `names` has the first of them.
+        taken: Names under which each region has its own; they do not count as different.
+        advice: What to do about `names` and `taken`; "" if both are empty.
+    """
+
+    kind: str
+    label: str
+    count_here: int
+    count_there: int
+    different: int
+    names: Sequence[str]
+    taken: Sequence[str]
+    advice: str
+
+
+def compare(scope: str, ours: Summaries, theirs: Summaries) -> Difference:
+    differing = differing_names(ours, theirs)
+    taken = sorted(name for name in ours.keys() & theirs if _is_taken(ours[name], theirs[name]))
+    return Difference(
+        kind=KINDS[scope][0],
+        label=KINDS[scope][1],
+        count_here=sum(bool(_shared_digest(one)) for one in ours.values()),
+        count_there=sum(bool(_shared_digest(one)) for one in theirs.values()),
+        different=len(differing),
+        names=[
+            ours.get(name, _ABSENT).label or theirs.get(name, _ABSENT).label or name
+            for name in differing[:NAMES_MAX]
+        ],
+        taken=taken[:NAMES_MAX],
+        advice=_advice(scope, differing, taken),
+    )
+
+
+def differing_names(ours: Summaries, theirs: Summaries) -> list[str]:
+    pairs = {
+        name: (ours.get(name, _ABSENT), theirs.get(name, _ABSENT)) for name in {*ours, *theirs}
+    }
+    return sorted(
+        name
+        for name, (here, there) in pairs.items()
+        if _shared_digest(here) != _shared_digest(there) and not _is_taken(here, there)
+    )
+
+
+def names_to_send(scope: str, ours: Summaries, theirs: Summaries) -> list[str]:
+    """Return the differing settings that the region with `ours` must send again.
+
+    Sending makes a value the newest, so a region must not send an outdated one.
+    """
+    return [
+        name
+        for name in differing_names(ours, theirs)
+        if name in ours
+        and not ours[name].is_own
+        and _is_current(scope, ours[name], theirs.get(name, _ABSENT))
+    ]
+
+
+def _is_current(scope: str, ours: Summary, theirs: Summary) -> bool:
+    if scope in (PERSON_SCOPE, TOKEN_SCOPE):
+        # Their values decide which one wins, whichever is written later.
+        return True
+    if ours.digest and theirs.digest and ours.revocations != theirs.revocations:
+        return ours.revocations > theirs.revocations
+    return ours.hlc >= theirs.hlc
+
+
+def _shared_digest(summary: Summary) -> str:
+    return "" if summary.is_own else summary.digest
+
+
+def _is_taken(ours: Summary, theirs: Summary) -> bool:
+    is_other = ours.is_own != theirs.is_own or ours.identity != theirs.identity
+    return bool(ours.digest and theirs.digest and is_other)
+
+
+def _advice(scope: str, differing: Sequence[str], taken: Sequence[str]) -> str:
+    sentences = []
+    if differing and scope == CLASS_SCOPE:
+        sentences.append("Storage classes are not shared. Create each one in both regions.")
+    elif differing:
+        sentences.append("Changes may be on their way. If the difference stays, send them again.")
+    if taken:
+        sentences.append(
+            "Each region keeps its own under a name that is taken. To share one, rename or delete "
+            "the other, and send again."
+        )
+    return " ".join(sentences)

@@ -1,0 +1,118 @@
+"""Asks a paired region whether it has the same shared settings, and repairs differences."""
+
+import hashlib
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from replication.log import registers
+from replication.log.writes.register_writes import put_register
+from replication.models import Register, StorageClass
+from replication.regions import mirror_terms, pairing_keys, share_agreements
+from replication.regions.core import share_differences, shares
+from replication.regions.core.share_differences import CLASS_SCOPE, KINDS, Difference, Summary
+from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
+from replication.regions.region_endpoints import (
+    RESEND_SETTINGS,
+    SETTING_SUMMARIES,
+    SettingNames,
+    SettingSummaries,
+)
+from replication.regions.secrets_between_regions import convert_secrets
+from replication.regions.serving.region_requests import call_region, serve_encrypted
+from rs3gw.common.crypto import secretbox
+
+__all__ = ["Difference"]
+
+ByScope = dict[str, dict[str, Summary]]
+
+
+def compare(region: str) -> Sequence[Difference]:
+    """Compare each kind of settings that both regions share; raises `PeerError`."""
+    theirs, ours = _fetch_summaries(region), _summaries_for(region)
+    return [share_differences.compare(scope, ours[scope], theirs.get(scope, {})) for scope in ours]
+
+
+def send_again(region: str, *, author: str = "") -> int:
+    """Let the region with the current value send each setting that differs; return how many.
+
+    Raises:
+        PeerError: The other region does not answer.
+    """
+    share_agreements.mark_shared(pairing_keys.agreed_shares(region), author)
+    theirs, ours = _fetch_summaries(region), _summaries_for(region)
+    scopes = (ours.keys() & theirs.keys()) - {CLASS_SCOPE}
+    to_send = {s: share_differences.names_to_send(s, ours[s], theirs[s]) for s in scopes}
+    to_fetch = {s: share_differences.names_to_send(s, theirs[s], ours[s]) for s in scopes}
+    call_region(region, RESEND_SETTINGS, SettingNames(names=to_fetch))
+    _write_again(region, to_send, author)
+    return sum(len({*to_send[scope], *to_fetch[scope]}) for scope in scopes)
+
+
+@serve_encrypted(SETTING_SUMMARIES)
+def handle_summary_request(region: str, _: dict[str, Any]) -> SettingSummaries:
+    """Return digests of the settings that are shared with the calling region."""
+    return {"scopes": {scope: dict(each) for scope, each in _summaries_for(region).items()}}
+
+
+@serve_encrypted(RESEND_SETTINGS)
+def handle_resend_request(region: str, request: SettingNames) -> None:
+    """Send shared settings to the calling region again."""
+    _write_again(region, request["names"], f"region {region}")
+
+
+def _fetch_summaries(region: str) -> ByScope:
+    scopes = call_region(region, SETTING_SUMMARIES, {})["scopes"]
+    return {scope: {n: Summary(*one) for n, one in each.items()} for scope, each in scopes.items()}
+
+
+def _compared_scopes(region: str) -> list[str]:
+    agreed = pairing_keys.agreed_shares(region)
+    return [scope for scope in KINDS if shares.SCOPES.get(scope) in agreed]
+
+
+def _write_again(region: str, names: Mapping[str, Sequence[str]], author: str) -> None:
+    for scope in _compared_scopes(region):
+        for name in names.get(scope, ()):
+            row = Register.objects.filter(scope=scope, name=name).first()
+            if row is not None and not shares.stays_in_region(scope, row.value):
+                put_register(scope=scope, name=name, value=row.value, author=author)
+
+
+def _summaries_for(region: str) -> ByScope:
+    summaries: ByScope = {scope: {} for scope in _compared_scopes(region)}
+    for row in Register.objects.filter(scope__in=list(summaries)).iterator():
+        if summary := _summary_of(row):
+            summaries[row.scope][row.name] = summary
+    if mirror_terms.active_with(region):
+        names = StorageClass.objects.values_list("name", flat=True)
+        summaries[CLASS_SCOPE] = {name: Summary("exists") for name in names}
+    return summaries
+
+
+def _summary_of(row: Register) -> Summary | None:
+    """Return what the other region may know of a register; None for nothing."""
+    value: Any = row.value
+    is_deleted = value is None or (row.scope == PERSON_SCOPE and not value["login"])
+    if value is None and row.scope == TARGET_SCOPE:
+        value = registers.read_before(row.scope, row.name, row.hlc) or {}
+    if shares.stays_in_region(row.scope, value):
+        # Only the name, which explains why the other region's does not arrive.
+        return None if is_deleted or row.scope == TOKEN_SCOPE else Summary("own", is_own=True)
+    if is_deleted:
+        return Summary("", row.hlc)
+    # Each region ranks the people of a name by itself.
+    content = {"login": value["login"]} if row.scope == PERSON_SCOPE else value
+    text = json.dumps(convert_secrets(row.scope, content, _unseal), sort_keys=True)
+    is_token = row.scope == TOKEN_SCOPE
+    return Summary(
+        hashlib.sha256(text.encode()).hexdigest(),
+        row.hlc,
+        revocations=int(value.get("revoked", 0)),
+        identity=str(value.get("origin") or value.get("home") or ""),
+        label=f"{value['name'] or 'token'} of {value['username']}" if is_token else "",
+    )
+
+
+def _unseal(text: str, purpose: str) -> str:
+    return secretbox.unseal_from_cluster(text, purpose=purpose).hex()

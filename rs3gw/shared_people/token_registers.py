@@ -1,0 +1,136 @@
+"""Gives all nodes the same API tokens: one register for each, named by the token's hash.
+
+A register names its person by origin, so it has no effect where the name is somebody else's.
+Revoking deletes the register, and no write can bring it back.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+from django.contrib.auth.models import User
+from django.db import transaction
+
+from cluster import selectors as cluster
+from replication.core.events import ReplicationEvent
+from replication.log import registers
+from replication.log.writes import write_modes
+from replication.log.writes.register_writes import put_register
+from replication.regions import pairing_keys
+from replication.regions.core.shares import FEATURE, TOKEN_SCOPE, Share
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.people.core.roles import Role
+from rs3gw.people.models import ApiToken, Person
+
+Value = Mapping[str, Any]
+_TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
+_YEAR_9000_MS = 221_845_392_000_000
+
+
+def define_registers() -> None:
+    registers.define(TOKEN_SCOPE, _apply, keeps=lambda current, other: bool(other and not current))
+
+
+def is_replicating() -> bool:
+    """Return whether other nodes or regions need tokens and used codes, and can store them."""
+    has_members = settings.RS3GW_CLUSTER_ENABLED and cluster.quorum_size() > 1
+    if not has_members and not pairing_keys.partners(Share.PEOPLE):
+        return False
+    return not cluster.nodes_without(FEATURE)
+
+
+def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
+    """Yield the steps that publish this node's tokens, and create those that it lacks."""
+    if not is_replicating():
+        return
+    shared = registers.read_all([TOKEN_SCOPE])
+    tokens = ApiToken.objects.filter(user__person__shared_name__gt="")
+    for token in tokens.select_related("user__person"):
+        stored, value = shared.pop(token.digest, {}), _value_of(token)
+        is_unmarked = value["is_shared"] and not stored.get("is_shared")
+        if is_unmarked or stored.get("person") != value["person"]:
+            yield partial(_publish, token.digest, value)
+    people = {person.origin: person for person in Person.objects.filter(shared_name__gt="")}
+    for digest, stored in shared.items():
+        if _is_owner(people.get(str(stored["person"])), stored):
+            yield partial(_apply, digest, stored)
+
+
+def _publish(digest: str, value: Value) -> ReplicationEvent | None:
+    if registers.hlc_of(TOKEN_SCOPE, digest) and registers.read(TOKEN_SCOPE, digest) is None:
+        ApiToken.objects.filter(digest=digest).delete()
+        return None
+    return put_register(scope=TOKEN_SCOPE, name=digest, value=value)
+
+
+def publish_revocation(digest: str) -> None:
+    if is_replicating() or registers.read(TOKEN_SCOPE, digest):
+        # The audit log names the token itself; its hash would mean nothing there.
+        with audit_trail.collect_changes():
+            event = put_register(scope=TOKEN_SCOPE, name=digest, value=None)
+        transaction.on_commit(partial(write_modes.wait_for_members, event))
+
+
+def apply_tokens_of(origin: str) -> None:
+    """Create the tokens that arrived before their person."""
+    for digest, value in registers.read_all([TOKEN_SCOPE]).items():
+        if value["person"] == origin:
+            _apply(digest, value)
+
+
+def _apply(digest: str, value: Any) -> None:
+    rows = ApiToken.objects.filter(digest=digest)
+    if value is None:
+        rows.delete()
+        return
+    rows.exclude(user__person__origin=value["person"]).delete()
+    person = Person.objects.filter(origin=value["person"], shared_name__gt="").first()
+    if person is not None and _is_owner(person, value):
+        expires_ms = value["expires_ms"]
+        fields = {
+            "user": User.objects.get(person=person),
+            "name": value["name"],
+            "role": value["role"],
+            "created_at": clock.from_ms(value["created_ms"]),
+            "expires_at": clock.from_ms(expires_ms) if expires_ms else None,
+        }
+        ApiToken.objects.get_or_create(digest=digest, defaults=fields)
+
+
+def _is_owner(person: Person | None, value: Value) -> bool:
+    """Return whether a token may act for a person; another region cannot make one for anybody."""
+    if person is None or person.user_id is None:
+        return False
+    return bool(person.is_shared_with_regions or not value["is_shared"])
+
+
+def _value_of(token: ApiToken) -> Value:
+    person = token.user.person
+    return {
+        "person": person.origin,
+        "username": person.shared_name,
+        "name": token.name,
+        "role": token.role,
+        "created_ms": clock.to_ms(token.created_at),
+        "expires_ms": clock.to_ms(token.expires_at) if token.expires_at else 0,
+        "is_shared": bool(person.is_shared_with_regions),
+    }
+
+
+def admit_token(digest: str, value: Any) -> registers.Value:
+    """Validate another region's token; raises `ValueError`."""
+    if not re.fullmatch("[0-9a-f]{64}", digest):
+        raise ValueError("the name of the token is not a hash")
+    if value is None:
+        return None
+    texts = {name: value[name] for name in _TEXT_CHARS_MAX}
+    times = {name: value[name] for name in ("created_ms", "expires_ms")}
+    for name, text in texts.items():
+        if not isinstance(text, str) or len(text) > _TEXT_CHARS_MAX[name] or "\0" in text:
+            raise ValueError(f"{name} of the token cannot be read")
+    if not all(type(time) is int and 0 <= time < _YEAR_9000_MS for time in times.values()):
+        raise ValueError("the times of the token cannot be read")
+    return {**texts, **times, "role": Role(value["role"]).value, "is_shared": True}

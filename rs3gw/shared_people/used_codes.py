@@ -1,0 +1,61 @@
+"""Tells all nodes the time step of each person's last one-time code, so that it works once."""
+
+from functools import partial
+from typing import Any
+
+from allauth.mfa import app_settings
+from django.conf import settings
+from django.contrib.auth.models import User
+from django.db import transaction
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.writes import write_modes
+from replication.log.writes.register_writes import put_register
+from replication.regions.core.shares import USED_CODE_SCOPE
+from replication.regions.gate.core.refusal import Refusal
+from replication.regions.gate.shared_settings import NAME_TAKEN
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.people import services
+from rs3gw.people.models import Person
+from rs3gw.shared_people import token_registers
+
+
+def define_registers() -> None:
+    def keeps(current: Any, other: Any) -> bool:
+        return bool(current and other and current["step"] > other["step"])
+
+    registers.define(USED_CODE_SCOPE, lambda *_: None, keeps=keeps)
+
+
+def claim_time_step(user: User, step: int) -> bool:
+    """Record the use of a code; return False if it, or a later one, was used before."""
+    person = services.person_of(user)
+    if not person.shared_name:
+        return True
+    used: Any = registers.read(USED_CODE_SCOPE, person.origin)
+    # A step far ahead comes from a wrong clock, and must not lock the person out.
+    if used and step <= used["step"] <= _latest_step():
+        return False
+    if token_registers.is_replicating() and not cluster.write_refusal_reason():
+        value = {"step": step, "is_shared": bool(person.is_shared_with_regions)}
+        with audit_trail.collect_changes():
+            event = put_register(scope=USED_CODE_SCOPE, name=person.origin, value=value)
+        transaction.on_commit(partial(write_modes.wait_for_members, event))
+    return True
+
+
+def admit_used_code(origin: str, value: Any) -> registers.Value | Refusal:
+    """Validate the use of a code in another region; raises `ValueError`."""
+    step = value["step"]
+    if type(step) is not int or not 0 <= step <= _latest_step():
+        raise ValueError("the time of the code is not plausible")
+    if Person.objects.filter(origin=origin, is_shared_with_regions=False).exists():
+        return NAME_TAKEN
+    return {"step": step, "is_shared": True}
+
+
+def _latest_step() -> int:
+    latest = clock.now() + settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
+    return int(latest // app_settings.TOTP_PERIOD + app_settings.TOTP_TOLERANCE)
