@@ -18,7 +18,13 @@ from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
 from replication.regions import mirror_terms, pairing_keys, secrets_between_regions
 from replication.regions.delete_guard import delete_counts
-from replication.regions.gate import change_rights, destination_buckets, mirror_changes, protection, shared_settings
+from replication.regions.gate import (
+    change_rights,
+    destination_buckets,
+    mirror_changes,
+    protection,
+    shared_settings,
+)
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
