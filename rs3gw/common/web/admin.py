@@ -108,12 +108,14 @@ def key_links(sample: Iterable[Mapping[str, str]]) -> SafeString | str:
 def titled(field: str, title: str) -> tuple[str, Any]:
     """Return an entry of `list_filter` with another title than the field's name."""
 
-    def create(*args: Any, **kwargs: Any) -> admin.FieldListFilter:
-        list_filter: admin.FieldListFilter = admin.FieldListFilter.create(*args, **kwargs)
-        list_filter.title = title
-        return list_filter
+    # Django's system checks demand a subclass, although any callable works.
+    class TitledFilter(admin.FieldListFilter):
+        def __new__(cls, *args: Any, **kwargs: Any) -> Any:
+            list_filter = admin.FieldListFilter.create(*args, **kwargs)
+            list_filter.title = title
+            return list_filter
 
-    return field, create
+    return field, TitledFilter
 
 
 class CappedPaginator(_Paginator):
