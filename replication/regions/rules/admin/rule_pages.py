@@ -100,7 +100,8 @@ class RuleListMixin(AdminMixin):
         if rule.is_paused:
             return badge(f"Paused, {rule.state.waiting:,} waiting", "warn")
         if rule.state.parked:
-            return badge(f"{rule.state.parked:,} need you", "bad")
+            changes = "change needs" if rule.state.parked == 1 else "changes need"
+            return badge(f"{rule.state.parked:,} {changes} you", "bad")
         if rule.state.problem:
             return badge("Failing", "bad")
         if rule.state.waiting:

@@ -1,0 +1,128 @@
+"""A region that does not answer, and buckets without a copy: on the page, in REST and metrics."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from cluster.errors import PeerRefused, PeerUnreachable
+from cluster.transport import PeerClient, PeerResponse
+from replication.log.core.link_report_format import ReportedLink
+from replication.log.status import link_reports
+from replication.models import ToldLinks
+from replication.regions.pauses import region_pauses
+from replication.regions.region_endpoints import CONTACT
+from replication.regions.sync_status import canaries, region_watch
+from rs3gw.alerts import selectors as alerts
+from rs3gw.common import clock, process_state
+from rs3gw.remote import printing
+
+HEALTHY = {"reaches_caller": True, "has_paused": False, "has_worker": True, "nodes": [2, 2]}
+
+
+@pytest.fixture
+def probe(region, monkeypatch, settings):
+    """Run two rounds of probes, which get these responses by path; other paths get 404."""
+    settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS = 0.0
+
+    def run(responses):
+        def request(_client, _method, target, **_):
+            if responses is None:
+                raise PeerUnreachable("Connection refused.")
+            if target not in responses:
+                raise PeerRefused("127.0.0.5:9", 404, b"")
+            return PeerResponse(
+                status=200, headers=None, body=json.dumps(responses[target]).encode()
+            )
+
+        monkeypatch.setattr(PeerClient, "request", request)
+        region_watch.probe_regions()
+        region_watch.probe_regions()
+
+    return run
+
+
+def overview(api):
+    return api.get("/api/overview").json()
+
+
+def test_silent_region_is_critical_in_every_view(probe, api, console):
+    link_reports.save("region", "eu-west-1", [ReportedLink(kind="region", destination="us-east-1")])
+    probe(None)
+    found = overview(api)
+    assert found["level"] == "critical"
+    assert found["headline"].startswith("eu-west-1 has not answered since")
+    assert "have not agreed on fail-over" in found["detail"]
+    assert next(printing.overview(found)) == f"critical: {found['headline']}"
+    page = console.get("/admin/?live").json()["fragments"]
+    assert found["headline"] in page["verdict"]
+    assert "no contact" in page["map"]
+    assert page["map"].count("on time") == 1  # the legend
+    metrics = console.get("/metrics").text
+    assert "rs3gw_overview_level 2.0" in metrics
+    assert 'rs3gw_region_reachable{destination="eu-west-1"} 0.0' in metrics
+    assert canaries.link_statuses()[0].truth.reasons == ("eu-west-1 does not answer.",)
+    assert [alert.rule.name for alert in alerts.firing_alerts()] == ["Rs3gwRegionLost"]
+
+
+def test_lost_region_stays_lost_over_restart_until_it_answers(probe, api):
+    probe(None)
+    process_state.reset()
+    assert overview(api)["level"] == "critical"
+    probe({CONTACT.path: HEALTHY})
+    assert overview(api)["level"] == "ok"
+
+
+@pytest.mark.parametrize(
+    ("change", "level", "words"),
+    [
+        ({"reaches_caller": False}, "critical", "cannot reach this region"),
+        ({"has_worker": False}, "critical", "its workers are down"),
+        ({"has_paused": True}, "ok", "has paused replication"),
+        ({"nodes": [1, 2]}, "ok", "has 1 of 2 nodes up"),
+    ],
+)
+def test_response_of_region_decides_headline(probe, api, change, level, words):
+    probe({CONTACT.path: HEALTHY | change})
+    found = overview(api)
+    assert found["level"] == level
+    assert words in found["headline"]
+
+
+def test_region_on_earlier_release_is_pinged(probe, api):
+    probe({"/_cluster/ping": {"node_id": "eu-1"}})
+    assert overview(api)["regions"][0]["state"] == "answering"
+    probe({})
+    assert overview(api)["level"] == "critical"
+
+
+def test_paused_region_is_not_critical(probe, api, region):
+    probe(None)
+    region_pauses.pause([region], author="olga")
+    found = overview(api)
+    assert (found["level"], found["regions"][0]["state"]) == ("ok", "paused")
+    assert "is paused" in found["headline"]
+
+
+def test_old_report_of_region_is_not_green(region, console):
+    link_reports.save("region", "eu-west-1", [ReportedLink(kind="region", destination="us-east-1")])
+    ToldLinks.objects.update(told_at=clock.utcnow() - timedelta(minutes=2))
+    drawing = console.get("/admin/?live").json()["fragments"]["map"]
+    assert "unknown, reported 2 min ago" in drawing
+
+
+def test_bucket_without_copy_is_warning_unless_rule_leads_here(probe, api, bucket):
+    probe({CONTACT.path: HEALTHY})
+    found = overview(api)
+    assert (found["level"], found["buckets_without_remote_copy"]) == ("warning", ["photos"])
+    assert found["headline"] == "1 of 1 bucket has no copy in another region"
+    rule = {"from": ["eu-west-1", "pictures"], "to": ["us-east-1", "photos"]}
+    rules = {"rules": [rule | {"forwards": False, "changes_bodies": False}]}
+    process_state.reset()
+    probe({CONTACT.path: HEALTHY, "/_cluster/rules": rules})
+    assert overview(api)["headline"] == "Every bucket has a copy in another region"
+
+
+def test_region_without_other_region_is_not_warned(api, bucket):
+    found = overview(api)
+    assert (found["level"], found["buckets_without_remote_copy"]) == ("ok", ["photos"])
