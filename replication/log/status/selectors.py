@@ -18,7 +18,7 @@ from replication.core.failure_causes import PER_BUCKET_CAUSES
 from replication.core.rules import Rule, sort_by_priority
 from replication.log import job_owners
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.log.status import rule_backlog
+from replication.log.status import rule_backlog, rule_index
 from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
     AppliedActor,
@@ -253,7 +253,7 @@ def lanes_overview(
         size_bytes = lane.waiting_bytes
         if is_measured:
             size_bytes = waiting.size_bytes + stream_bytes.get(lane.pk, 0)
-        pending = [waiting.since, dates.get(row["oldest_in_streams"])]
+        pending = [waiting.since, _waiting_since(lane, dates.get(row["oldest_in_streams"]))]
         statuses.append(
             LaneStatus(
                 lane=lane,
@@ -261,7 +261,9 @@ def lanes_overview(
                 waiting_since=waiting.since,
                 pending=waiting.changes + row["in_streams"],
                 pending_bytes=size_bytes,
-                lag_seconds=_age_seconds([*pending, dates.get(row["oldest"])], now),
+                lag_seconds=_age_seconds(
+                    [*pending, _waiting_since(lane, dates.get(row["oldest"]))], now
+                ),
                 parked=row["parked"],
                 retrying=row["retrying"],
                 waiting_seconds=_age_seconds(pending, now),
@@ -270,13 +272,27 @@ def lanes_overview(
     return statuses
 
 
+def _waiting_since(lane: Lane, event: tuple[str, datetime] | None) -> datetime | None:
+    """Return since when an event waits; one that is older than a new rule waits since the rule."""
+    if event is None:
+        return None
+    bucket, created_at = event
+    if lane.destination_kind != DestinationKind.REGION:
+        return created_at
+    rules = rule_index.rules_to(lane.destination).by_bucket.get(bucket, ())
+    began_ms = min(
+        (rule.selects_since_ms if rule.revision == 1 else 0 for rule in rules), default=0
+    )
+    return max(created_at, clock.from_ms(began_ms))
+
+
 def _age_seconds(dates: Iterable[datetime | None], now: datetime) -> float:
     oldest = min((date for date in dates if date is not None), default=now)
     return max(0.0, (now - oldest).total_seconds())
 
 
-def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
-    """Return the retries and parked events of each lane, and the dates of the events named there.
+def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, tuple[str, datetime]]]:
+    """Return the retries and parked events of each lane, and bucket and date of those named there.
 
     Later events have greater ids, so the oldest one is found without reading any.
     """
@@ -295,7 +311,8 @@ def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
     }
     ids = {row[name] for row in by_lane.values() for name in ("oldest", "oldest_in_streams")}
     events = ReplicationEventRecord.objects.filter(pk__in=ids - {None})
-    return by_lane, dict(events.values_list("pk", "created_at"))
+    rows = events.values_list("pk", "bucket", "created_at")
+    return by_lane, {pk: (bucket, created_at) for pk, bucket, created_at in rows}
 
 
 def _bytes_in_streams() -> dict[int, int]:

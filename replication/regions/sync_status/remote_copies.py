@@ -7,9 +7,11 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import IntEnum
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from replication.core.filters import ReplicationFilter
 from replication.log.writes import bucket_writes
@@ -22,11 +24,14 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
+from replication.regions import mirror_terms
 from replication.regions.copying.coverage import incomplete_rules
 from replication.regions.core.drill_names import DRILL_PREFIX
+from rs3gw.common import clock
 from rs3gw.storage.models import Bucket, BucketState
 
 SETTING = "remote_copy"
+MIRROR_RULE_DELAY = timedelta(seconds=30)
 _EVERYTHING = ReplicationFilter()
 _SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 
@@ -79,6 +84,8 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     for name, home in homes.items():
         if name in received or (home != settings.RS3GW_REGION and home in paired):
             copies[name] = _Copy.COMPLETE
+    for name in _awaiting_mirror_rule(served, region):
+        copies[name] = copies[name] or _Copy.UNDER_WAY
     marked = _marked_as_not_needed()
     names: dict[_Copy | None, list[str]] = defaultdict(list)
     for name in sorted(homes):
@@ -115,6 +122,19 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
             copy = _Copy.UNDER_WAY if name in copying else _Copy.PARTIAL
         copies[bucket] = max(copies[bucket], copy)
     return copies
+
+
+def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:
+    """Return the new buckets of a mirror, which get their rules within seconds."""
+    mirrors = [mirror for mirror in mirror_terms.active() if region in ("", mirror.region)]
+    if not mirrors:
+        return []
+    new = served.filter(created_at__gt=clock.utcnow() - MIRROR_RULE_DELAY)
+    return [
+        bucket.name
+        for bucket in new.exclude(name__in=RefusedBucket.objects.values("bucket"))
+        if any(mirror_terms.has_bucket(mirror, bucket) for mirror in mirrors)
+    ]
 
 
 def _marked_as_not_needed() -> set[str]:

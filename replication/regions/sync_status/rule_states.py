@@ -69,6 +69,8 @@ def states_by_rule_id(rules: Iterable[BucketReplicationConfig]) -> dict[int, Rul
         route = rule.region.name, rule.bucket
         status = status_of(rule.owner, owners.get(rule.bucket))
         state, oldest = _summarise_failures(rule, deliveries.get(route, []))
+        if oldest is not None and rule.revision == 1:
+            oldest = max(oldest, clock.from_ms(rule.selects_since_ms))
         if status is not BucketStatus.OTHER_OWNER and (refused := refused_buckets.get(route)):
             state = replace(state, problem=refused.reason, refusal=refused.reason)
             oldest = min(oldest or refused.since, refused.since)

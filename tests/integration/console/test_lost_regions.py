@@ -12,7 +12,7 @@ from replication.log.status import link_reports
 from replication.models import ToldLinks
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import CONTACT
-from replication.regions.sync_status import canaries, region_watch
+from replication.regions.sync_status import canaries, contact_file, region_watch
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, process_state
 from rs3gw.remote import printing
@@ -39,7 +39,8 @@ def probe(region, monkeypatch, settings):
         region_watch.probe_regions()
         region_watch.probe_regions()
 
-    return run
+    yield run
+    contact_file.write_contacts({})
 
 
 def overview(api):

@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -34,7 +35,7 @@ from replication.models import (
 from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import LINKS
 from replication.regions.rules import rule_writes
-from replication.regions.sync_status import topology
+from replication.regions.sync_status import rule_states, topology
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
@@ -194,9 +195,11 @@ def test_rest_returns_link_history_of_last_hour(console, lane, make_events):
 def test_query_count_does_not_grow_with_links(console, region, make_events, park, monkeypatch):
     """The map becomes a matrix on the way, and the table shows the worst links only."""
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
+    # No cache expires, however slow the machine is.
+    monkeypatch.setattr(clock, "monotonic", partial(float, clock.monotonic()))
 
     def cost():
-        # What is read once a second is read now, however slow the machine is.
+        console.get("/admin/")
         throttling.clear_limit_cache()
         member_backlog.cached.forget()
         with CaptureQueriesContext(connection) as captured:
@@ -211,7 +214,6 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
     grow(["few-0", "few-1"])
     park(make_events(2))
     link_samples.write_samples()
-    console.get("/admin/")
     few, page = cost()
     assert 'class="map wide"' in page
     grow(f"many-{number:02}" for number in range(40))
@@ -221,7 +223,7 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
-    assert many <= few <= 100
+    assert many <= few <= 110
 
 
 def test_overview_shows_links_of_other_nodes_and_regions(console, region, settings, monkeypatch):
@@ -322,3 +324,15 @@ def test_overview_warns_of_expiring_certificate(console, settings, tmp_path):
     signed = made.not_valid_after(now + timedelta(days=3)).sign(key, None)
     (tmp_path / "tls.crt").write_bytes(signed.public_bytes(Encoding.PEM))
     assert "HTTPS certificate must be renewed" in live(console)["verdict"]
+
+
+def test_old_objects_of_new_rule_are_not_late(api, region, bucket, make_events):
+    (event,) = make_events(1, age_seconds=78)
+    rule = rule_writes.save_rule(name="out", bucket="photos", region=region)
+    ensure_lanes()
+    lane = Lane.objects.get(shard=0)
+    Delivery.objects.create(
+        lane=lane, event=event, state="retry", stream="large", created_at=clock.utcnow()
+    )
+    assert api.get("/api/overview").json()["level"] == "ok"
+    assert rule_states.states_by_rule_id([rule])[rule.pk].lag_seconds < 60

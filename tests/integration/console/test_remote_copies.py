@@ -13,6 +13,7 @@ from replication.regions.sync_status import remote_copies
 from rs3gw.common import clock
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.models import Bucket
+from tests.mirrors import activate_mirror
 
 
 @pytest.fixture
@@ -87,3 +88,9 @@ def test_mark_ends_with_its_bucket(region):
     bucket_writes.delete_bucket(bucket=logs)
     bucket_writes.create_bucket(name="logs")
     assert remote_copies.summary().missing == ["logs", "photos"]
+
+
+def test_new_bucket_of_mirror_is_not_reported_before_it_gets_its_rule(region):
+    activate_mirror("eu-west-1", origin="us-east-1", exclude=("logs",))
+    copies = remote_copies.summary()
+    assert (copies.missing, copies.under_way) == (["logs"], ["photos"])
