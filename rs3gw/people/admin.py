@@ -25,9 +25,11 @@ from rs3gw.people.models import ApiToken
 
 if TYPE_CHECKING:
     _CreationForm = AdminUserCreationForm[User]
+    _PasswordForm = AdminPasswordChangeForm[User]
     _UserAdmin = UserAdmin[User]
 else:
     _CreationForm = AdminUserCreationForm
+    _PasswordForm = AdminPasswordChangeForm
     _UserAdmin = UserAdmin
 
 admin.site.unregister(User)
@@ -73,7 +75,7 @@ class NewPersonForm(_CreationForm, RoleForm):
         _reword(self.fields)
 
 
-class NewPasswordForm(AdminPasswordChangeForm):
+class NewPasswordForm(_PasswordForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         _reword(self.fields)

@@ -123,7 +123,7 @@ MEANINGS: Mapping[Share, str] = {
     Share.REGIONS: "remote regions that are S3 endpoints, with their credentials",
     Share.RULES: "bucket rules; their destination regions must be shared too",
     Share.FAILOVER: "either region may run drills, and make itself the main region of buckets that "
-    "are copied between the two; the other one then holds their writes",
+    "are copied between the two; the other one then refuses writes to them",
     Share.PEOPLE: "people who log in to the admin, with their passwords, roles, second factors "
     "and API tokens",
     Share.TARGETS: "notification targets, with their secrets",

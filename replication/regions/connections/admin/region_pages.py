@@ -112,16 +112,13 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
     )
     shares = forms.MultipleChoiceField(
         required=False,
-        choices=[(share.value, share.capitalize()) for share in Share],
+        choices=[(share.value, f"{share.capitalize()}: {MEANINGS[share]}") for share in Share],
         widget=forms.CheckboxSelectMultiple,
         label="This region shares",
         help_text=(
-            " ".join(f"{share.capitalize()}: {meaning}." for share, meaning in MEANINGS.items())
-            + (
-                " A setting is shared as long as both regions select it; when sharing ends, each "
-                "keeps a copy. Connections to other rs3gw regions cannot be shared, because a "
-                "pairing key belongs to two regions."
-            )
+            "A setting is shared as long as both regions select it; when sharing ends, each "
+            "keeps a copy. Connections to other rs3gw regions cannot be shared, because a "
+            "pairing key belongs to two regions."
         ),
     )
 
