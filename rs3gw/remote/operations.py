@@ -198,6 +198,11 @@ OPERATIONS: Sequence[Operation] = (
         "mirror leave-out", "POST", f"{_MIRROR}/leave-out", "Stop copying a bucket.",
         needs="bucket",
     ),
+    Operation(
+        "mirror compare", "GET", f"{_MIRROR}/differences",
+        "Compare the accounts, keys, policies, people and targets of both regions.",
+    ),
+    Operation("mirror send-again", "POST", f"{_MIRROR}/send-again", "Send those that differ."),
     Operation("mirror end", "DELETE", _MIRROR, "End a mirror; copies stay and take writes."),
     Operation(
         "failover", "GET", "/api/failover", "Show main regions, and what a fail-over would lose.",

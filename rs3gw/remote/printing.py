@@ -97,6 +97,18 @@ def mirror(response: Mapping[str, Any]) -> Iterator[str]:
     yield from map(format_cell, filter(None, [*lines, response["problem"], response["next_step"]]))
 
 
+def mirror_differences(response: Mapping[str, Any]) -> Iterator[str]:
+    for kind in response["kinds"]:
+        lines = [
+            f"{kind['label']}: {kind['count_here']} here, {kind['count_there']} in "
+            f"{response['region']}, {kind['different']} different",
+            kind["names"] and f"  Different: {', '.join(kind['names'][:NAMES_SHOWN])}",
+            kind["taken"] and f"  Name taken: {', '.join(kind['taken'][:NAMES_SHOWN])}",
+            kind["advice"] and f"  {kind['advice']}",
+        ]
+        yield from map(format_cell, filter(None, lines))
+
+
 def _mirror_terms(terms: Mapping[str, Any]) -> str:
     covered = ", ".join(terms["include"]) or "all buckets"
     but = f" except {', '.join(terms['exclude'])}" if terms["exclude"] else ""
@@ -153,6 +165,7 @@ BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "trace": trace,
     "explain": explanation,
     "mirror": mirrors,
+    "mirror compare": mirror_differences,
     "mirror invite": mirror_invitation,
     "mirror decline": lambda response: [f"Done. {response['problem']}".strip()],
     **{

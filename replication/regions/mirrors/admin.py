@@ -12,9 +12,17 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.urls import reverse
 
+from cluster.errors import PeerError
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
-from replication.regions.mirrors import core, mirror_states, mirror_steps, preconditions, progress
+from replication.regions.mirrors import (
+    core,
+    mirror_states,
+    mirror_steps,
+    preconditions,
+    progress,
+    setting_checks,
+)
 from replication.regions.mirrors.api import PERMISSION
 from replication.regions.mirrors.progress import MirrorStatus, NoSuchMirror
 from rs3gw.common.errors import Rs3gwError
@@ -179,6 +187,25 @@ def change(request: HttpRequest, region: str) -> HttpResponse:
     return _form_page(request, form, save, context, "replication/mirror_terms.html")
 
 
+@page("mirrors/<str:region>/compare/", "mirror-compare")
+@admins_only
+def compare(request: HttpRequest, region: str) -> HttpResponse:
+    if request.method == "POST":
+        with errors_as_messages(request):
+            sent = setting_checks.send_again(region, author=request.user.get_username()).sent
+            messages.success(request, f"Settings sent again: {sent}. They arrive within seconds.")
+        return redirect("admin:mirror-compare", region)
+    context: dict[str, Any] = {"own": settings.RS3GW_REGION, "other": region}
+    try:
+        context["compared"] = setting_checks.compare(region)
+    except NoSuchMirror:
+        raise Http404 from None
+    except PeerError as error:
+        context["problem"] = error.message
+    context["title"] = f"Accounts and logins, compared with {region}"
+    return respond(request, "replication/mirror_compare.html", context)
+
+
 @page("mirrors/<str:region>/end/", "mirror-end")
 @admins_only
 def end(request: HttpRequest, region: str) -> HttpResponse:
@@ -190,8 +217,9 @@ def end(request: HttpRequest, region: str) -> HttpResponse:
 
     intro = (
         "The copies stay, and take writes again. Nothing more is copied, not even changes that "
-        "still wait. The mirror’s rules are deleted; rules from before the mirror stay. Accounts "
-        "are no longer shared, unless they were before."
+        "still wait. The mirror’s rules are deleted; rules from before the mirror stay. Accounts, "
+        "people and notification targets are no longer shared, unless they were before. Each "
+        "region keeps those that it has, so their keys and logins still work in both."
     )
     context = {"title": f"End the mirror with {region}?", "intro": intro, "button": "End it"}
     form = forms.Form(request.POST if request.method == "POST" else None)

@@ -8,8 +8,9 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.regions.connections.api.pairing import InviteSerializer, PairingTokenSerializer
+from replication.regions.core.share_differences import Difference
 from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
-from replication.regions.mirrors import mirror_steps, progress
+from replication.regions.mirrors import mirror_steps, progress, setting_checks
 from replication.regions.mirrors.progress import MirrorStatus
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
@@ -39,6 +40,16 @@ MirrorSerializer = serializer_of(
     next_step="What an admin must do next; empty for nothing.",
     problem="Why this answer is incomplete, or the other region has not followed yet.",
 )
+serializer_of(
+    Difference,
+    "SettingDifference",
+    count_here="Without those that a region keeps to itself.",
+    different="How many are missing in one region, or differ.",
+    names="The first 100 of those.",
+    taken="Names under which each region has its own; they do not count as different.",
+)
+DifferencesSerializer = serializer_of(setting_checks.MirrorDifferences)
+SentAgainSerializer = serializer_of(setting_checks.SentAgain, sent="How many settings.")
 InvitationSerializer = serializer_of(
     mirror_steps.MirrorInvitation, command="To run on a node of the other region."
 )
@@ -166,6 +177,20 @@ class LeaveOutView(_MirrorsApi):
         return _status(region, mirror_steps.leave_out(region, **data, author=self.author))
 
 
+class DifferencesView(_MirrorsApi):
+    @operation("mirrors_differences", answer=DifferencesSerializer)
+    def get(self, request: Request, region: str) -> object:
+        """Compare the accounts, keys, policies, people and targets of both regions."""
+        return setting_checks.compare(region)
+
+
+class SendAgainView(_MirrorsApi):
+    @operation("mirrors_send_again", answer=SentAgainSerializer)
+    def post(self, request: Request, region: str) -> object:
+        """Let the region that has the current value send each setting that differs."""
+        return setting_checks.send_again(region, author=self.author)
+
+
 class InviteView(_MirrorsApi):
     @operation(
         "mirrors_invite", body=MirrorInviteSerializer, answer=InvitationSerializer, status=201
@@ -192,4 +217,6 @@ urlpatterns = [
     api_path("mirrors/<str:region>/accept", AcceptView.as_view(), name="mirror-accept"),
     api_path("mirrors/<str:region>/decline", DeclineView.as_view(), name="mirror-decline"),
     api_path("mirrors/<str:region>/leave-out", LeaveOutView.as_view(), name="mirror-leave-out"),
+    api_path("mirrors/<str:region>/differences", DifferencesView.as_view(), name="mirror-compare"),
+    api_path("mirrors/<str:region>/send-again", SendAgainView.as_view(), name="mirror-send-again"),
 ]

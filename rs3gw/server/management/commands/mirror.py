@@ -6,7 +6,7 @@ from typing import Any
 
 from replication.regions.connections.pairing import EXPIRES_SECONDS
 from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
-from replication.regions.mirrors import mirror_steps, progress
+from replication.regions.mirrors import mirror_steps, progress, setting_checks
 from replication.regions.mirrors.api import MirrorSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret
 from rs3gw.common.typed_arguments import Number
@@ -66,6 +66,12 @@ class Command(ReportCommand):
             action = mirror_steps.decline if step == "decline" else mirror_steps.end
             problem = action(region, author=AUTHOR)
             self.show({"problem": problem}, [f"Done. {problem}".strip()])
+        elif step == "compare":
+            compared = asdict(setting_checks.compare(region))
+            self.show(compared, printing.mirror_differences(compared))
+        elif step == "send-again":
+            sent = setting_checks.send_again(region, author=AUTHOR)
+            self.show(asdict(sent), [f"Settings sent again: {sent.sent}."])
         elif step == "join":
             token = read_secret("-") if options["token"] == "-" else options["token"]  # noqa: S105
             self._show_mirror(mirror_steps.join(token, author=AUTHOR))

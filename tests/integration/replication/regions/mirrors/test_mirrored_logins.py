@@ -1,6 +1,7 @@
 """People, tokens, accounts and notification targets in mirrored regions."""
 
 import json
+from io import StringIO
 
 import pytest
 from allauth.core.context import request_context
@@ -8,7 +9,9 @@ from allauth.mfa.recovery_codes.internal.auth import RecoveryCodes
 from allauth.mfa.totp.internal import auth as totp
 from django.contrib.auth import authenticate
 from django.contrib.auth.models import User
+from django.core.management import call_command
 from django.test import Client, RequestFactory
+from django.urls import reverse
 
 from cluster import selectors as cluster
 from replication.log import registers
@@ -244,10 +247,15 @@ def test_sending_again_repairs_lost_changes_in_both_directions(mirrored):
     work(us, eu)
     with us.entered():
         assert differences(EU) == {"users": ["alice", "gone"], "people": ["olga"]}
-        assert share_comparison.send_again(EU) == 3
+        browser, printed = Client(), StringIO()
+        browser.force_login(person("admin"))
+        assert "3 settings differ" in browser.get(reverse("admin:mirror-compare", args=[EU])).text
+        call_command("mirror", "compare", EU, stdout=printed)
+        assert "Different: alice, gone" in printed.getvalue()
+    assert us.api("POST", f"mirrors/{EU}/send-again") == {"sent": 3}
     work(us, eu)
+    assert eu.api("GET", f"mirrors/{US}/differences")["different"] == 0
     with us.entered():
-        assert not differences(EU)
         assert users.get_user("alice").display_name == "Changed" and not users.find_user("gone")
 
 
