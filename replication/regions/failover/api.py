@@ -91,7 +91,7 @@ class PromotionSerializer(OtherRegionSerializer):
         default=HOLD_SECONDS,
         min_value=1,
         max_value=HOLD_SECONDS_MAX,
-        help_text="A planned fail-over is cancelled if it has to hold writes for longer.",
+        help_text="A planned fail-over is cancelled if it has to refuse writes for longer.",
     )
 
 

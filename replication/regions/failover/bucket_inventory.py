@@ -21,6 +21,7 @@ from replication.models import BucketReplicationConfig as RuleRow
 from replication.regions import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.mirror_terms import Mirror
+from replication.regions.mirrors.mirror_rules import RulesTo
 from replication.regions.sync_status import remote_copies
 from rs3gw.common import cache, clock, process_state
 from rs3gw.storage.models import Bucket
@@ -42,7 +43,7 @@ class Inventory:
         copying: Mirrored buckets that still wait for their rule, or for the copy of their objects.
         absent: Buckets that the other region neither has sent nor gets.
         not_needed: More such buckets, which are marked "needs no copy".
-        refused: Why that region refuses a bucket, by name.
+        refused: Why that region refuses a bucket, or the mirror cannot copy it, by name.
         overlapping: Mirrors with third regions that have buckets in common with this mirror.
     """
 
@@ -80,13 +81,15 @@ def _read(region: str) -> Inventory:
         n: one for n, one in buckets.items() if mirror and mirror_terms.has_bucket(mirror, one)
     }
     rules = RuleRow.in_effect.filter(region__name=region, is_enabled=True)
-    enabled = list(rules.values_list("name", "bucket", "is_paused"))
-    sent = {bucket for _, bucket, _ in enabled}
+    enabled = list(rules.values_list("name", "bucket", "is_paused", named=True))
+    sent = {rule.bucket for rule in enabled}
     refused = dict(RefusedBucket.objects.filter(region=region).values_list("bucket", "reason"))
     jobs = CopyJob.objects.filter(region=region, kind=CopyKind.BACKFILL, state__in=OPEN_STATES)
     copying = set(jobs.values_list("bucket", flat=True))
     if mirror and mirror_terms.sends_all_buckets(mirror):
         copying |= mirrored.keys() - sent
+        complete = set(rules.filter(is_mirror=True).values_list("bucket", flat=True))
+        refused |= _blocked(mirror, [one for n, one in mirrored.items() if n not in complete])
     named = set(RuleRow.objects.filter(region__name=region).values_list("bucket", flat=True))
     # The rule of a deleted bucket stays with the mirror that covers its name.
     deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
@@ -118,3 +121,13 @@ def _read(region: str) -> Inventory:
             hold_of(one, one.writes_held_for) != one.writes_held_for for one in mirrored.values()
         ),
     )
+
+
+def _blocked(mirror: Mirror, buckets: Sequence[Bucket]) -> dict[str, str]:
+    """Return why earlier rules keep buckets from getting their rule."""
+    if not buckets:
+        return {}
+    rules = RulesTo(mirror.region)
+    foreign = [one.name for one in buckets if rules.copies_to_other_account(mirror, one)]
+    reasons = {one.name: reason for one in buckets if (reason := rules.blocking_reason(one))}
+    return dict.fromkeys(foreign, "A rule copies it into another account's bucket.") | reasons

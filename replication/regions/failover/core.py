@@ -7,7 +7,7 @@ one report for all its buckets.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 from typing import Any, TypeVar, get_origin
 
@@ -42,7 +42,7 @@ class Decision:
         former: The main region before; "" for none.
         at_ms: When it was decided, and later than every decision known then. The buckets of one
             fail-over have the same time.
-        held_ms: When the old main region began to hold writes in a planned fail-over.
+        held_ms: When the old main region began to refuse writes in a planned fail-over.
         note: Why it was cancelled, or the loss that was accepted.
     """
 
@@ -196,6 +196,7 @@ class RegionSummary:
         other_standbys: Third regions to which it mirrors the same buckets.
         rival_standbys: Those of its standbys that are the main region at the same time.
         taken_over_from: The origins of the mirrors whose main region it has become.
+        unreturned: The writes to its copies that no rule sends back, by bucket.
     """
 
     admin_url: str = ""
@@ -207,6 +208,7 @@ class RegionSummary:
     other_standbys: tuple[str, ...] = ()
     rival_standbys: tuple[str, ...] = ()
     taken_over_from: tuple[str, ...] = ()
+    unreturned: dict[str, int] = field(default_factory=dict)
 
 
 def parse(kind: type[T], value: object) -> T:
@@ -217,13 +219,15 @@ def parse(kind: type[T], value: object) -> T:
     """
     if not isinstance(value, dict):
         raise TypeError(f"a {kind.__name__} must be an object")
-    hints = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
+    hints = {one.name: one.type for one in fields(kind)}  # type: ignore[arg-type]
     return kind(
         **{name: _validate_field(hints[name], value[name]) for name in hints if name in value}
     )
 
 
 def _validate_field(hint: Any, value: Any) -> Any:
+    if get_origin(hint) is dict:
+        return {_validate_field(str, k): _validate_field(int, n) for k, n in dict(value).items()}
     if get_origin(hint):
         return tuple(_validate_field(str, one) for one in value)
     if issubclass(hint, str):

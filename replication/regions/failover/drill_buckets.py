@@ -51,7 +51,7 @@ def _get_drill_bucket(name: str) -> Bucket:
 
 
 def write_test_object(name: str) -> dict[str, str]:
-    """Write a new object; return its key and SHA-256, or nothing if writes are held."""
+    """Write a new object; return its key and SHA-256, or nothing if writes are refused."""
     bucket, key = _get_drill_bucket(name), secrets.token_hex(8)
     # Test both kinds of bodies: those inside their events, and those that are sent separately.
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))

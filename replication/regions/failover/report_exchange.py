@@ -16,7 +16,7 @@ from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport, link_breakers
 from replication.models import ReplicationRegion, SiteReport
-from replication.regions import mirror_terms, pairing_keys
+from replication.regions import bucket_copies, mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.failover import bucket_inventory, lag_reports, main_sites, mirror_reports
@@ -124,7 +124,14 @@ def _summary(region: str) -> RegionSummary:
         other_standbys=tuple(mirror.region for mirror in inventory.overlapping),
         rival_standbys=tuple(mirror_reports.rival_standbys()),
         taken_over_from=tuple(mirror_reports.taken_over_from()),
+        unreturned=unreturned_writes(region),
     )
+
+
+def unreturned_writes(region: str) -> dict[str, int]:
+    """Return the writes to a region's copies here that no rule sends back, by bucket."""
+    found = bucket_copies.unreturned_writes(region)[:NAMES_MAX]
+    return {one.bucket: one.count for one in found}
 
 
 def _local_decisions(region: str) -> list[dict[str, Any]]:

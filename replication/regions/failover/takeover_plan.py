@@ -176,7 +176,8 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     report_age_seconds = 0.0 if is_reachable else age_seconds
     ours, inventory = lag_reports.region_reports(region), bucket_inventory.for_region(region)
-    rows, shown = [], []
+    summary = parse(RegionSummary, last.summary or {})
+    rows, shown, unreturned = [], [], report_exchange.unreturned_writes(region)
     for here, there in _paired_reports(
         {name: one for name, one in ours.items() if _is_outside(one, name, inventory)},
         [one for one in reported if _is_outside(one, one.other_bucket, inventory)],
@@ -197,7 +198,6 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         loss = _describe_loss(region, units, None if is_reachable else age_seconds)
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
         loss += " That report may be incomplete, and older objects may be missing too."
-    summary = parse(RegionSummary, last.summary or {})
     absent, absent_count = _absent_here(summary, ours, inventory, is_reachable=is_reachable)
     if absent_count:
         loss += " " + _describe_absent(region, absent, absent_count, summary.bucket_count)
@@ -208,6 +208,7 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         notes.append(
             _describe_absent(region, only_here, len(only_here), inventory.count, ours=True)
         )
+    rows = [_with_unreturned(row, region, unreturned, summary.unreturned) for row in rows]
     rows += [row for row in mirrored if not buckets or row.bucket in buckets]
     is_link = summary.admin_url.startswith(("http://", "https://"))
     return FailoverPlan(
@@ -224,6 +225,24 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         buckets_without_remote_copy=only_here,
         conflicts=mirror_reports.conflicts(),
         other_page_url=f"{summary.admin_url}failover/" if is_link else "",
+    )
+
+
+def _with_unreturned(
+    row: FailoverBucket, region: str, ours: Mapping[str, int], theirs: Mapping[str, int]
+) -> FailoverBucket:
+    """Add the writes that exist only in a copy to what its source lacks."""
+    here, there = ours.get(row.bucket, 0), theirs.get(row.other_bucket, 0)
+    notes = [
+        f"Writes that exist only in the copy in {name}, because no rule sends them back: {count:,}."
+        for name, count in ((settings.RS3GW_REGION, here), (region, there))
+        if count
+    ]
+    return replace(
+        row,
+        missing_changes=row.missing_changes + there,
+        unsent_changes=row.unsent_changes + here,
+        notes=[*row.notes, *notes],
     )
 
 
