@@ -33,6 +33,7 @@ from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
 from replication.regions import (
     applied_registers,
+    bucket_copies,
     grant_rows,
     mirror_terms,
     pairing_keys,
@@ -43,7 +44,7 @@ from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
 from replication.regions.copying.job_scheduler import require_rule, start_resync, with_connection
-from replication.regions.failover import drills, main_sites
+from replication.regions.failover import drills, main_sites, report_exchange
 from replication.regions.gate import s3_rules, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
@@ -152,6 +153,7 @@ def _connect_log() -> None:
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.mirror_holds.connect(held_changes.mirror_holds)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
+    report_exchange.count_unreturned_writes.connect(bucket_copies.unreturned_counts)
     region_hooks.gate.connect(Gate)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
     lane_routes.region_route.connect(region_routes.region_route)

@@ -160,3 +160,7 @@ def unreturned_writes(region: str = "") -> Sequence[UnreturnedWrites]:
         if status and status.unreturned_writes and region in ("", status.source):
             found.append(UnreturnedWrites(bucket.name, status.source, status.unreturned_writes))
     return sorted(found, key=lambda one: (-one.count, one.bucket))
+
+
+def unreturned_counts(region: str) -> dict[str, int]:
+    return {one.bucket: one.count for one in unreturned_writes(region)}

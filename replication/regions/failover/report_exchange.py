@@ -3,6 +3,7 @@
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, replace
+from itertools import islice
 from typing import Any, TypeVar
 
 from django.conf import settings
@@ -16,7 +17,7 @@ from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport, link_breakers
 from replication.models import ReplicationRegion, SiteReport
-from replication.regions import bucket_copies, mirror_terms, pairing_keys
+from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.failover import bucket_inventory, lag_reports, main_sites, mirror_reports
@@ -33,6 +34,7 @@ from replication.regions.sending import region_routes
 from rs3gw.audit import services as audit
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket, ObjectVersion
 
 Request = TypeVar("Request")
@@ -41,6 +43,8 @@ NOT_AGREED = (
     "{own} has not agreed on fail-over with {other}. "
     'In both regions, open the other one under Regions and share "failover".'
 )
+# For the copies of a region: the number of writes that no rule sends back, by bucket.
+count_unreturned_writes: Slot[[str], Mapping[str, int]] = Slot()
 
 
 def partners() -> list[str]:
@@ -130,8 +134,10 @@ def _summary(region: str) -> RegionSummary:
 
 def unreturned_writes(region: str) -> dict[str, int]:
     """Return the writes to a region's copies here that no rule sends back, by bucket."""
-    found = bucket_copies.unreturned_writes(region)[:NAMES_MAX]
-    return {one.bucket: one.count for one in found}
+    inventory = bucket_inventory.for_region(region)
+    if inventory.count == len(inventory.mirrored):
+        return {}
+    return dict(islice(count_unreturned_writes(region).items(), NAMES_MAX))
 
 
 def _local_decisions(region: str) -> list[dict[str, Any]]:

@@ -165,6 +165,12 @@ def test_write_missed_by_lane_is_reported_and_copied_during_failover(sites):
     assert sites.keys() == {"first", "missed"}
 
 
+def test_write_that_exists_only_in_the_copy_is_missing_at_the_source(sites):
+    sites.write(WEST, "only-there")
+    (row,) = takeover_plan.build_plan(WEST).buckets
+    assert (row.missing_changes, "no rule sends them back" in row.notes[-1]) == (1, True)
+
+
 def test_old_site_accepts_writes_again_after_drain_timeout(holding, monkeypatch):
     holding.regions.is_down = True
     with monkeypatch.context() as later:
