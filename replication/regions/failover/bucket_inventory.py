@@ -29,7 +29,16 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 # On PostgreSQL, a change may commit after one with a higher number.
 KEEP_SECONDS = 600.0
-_COLUMNS = ("name", "region", "created_at", "incarnation", "writes_held_for")
+_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
+_RULE_COLUMNS = (
+    "name",
+    "bucket",
+    "owner",
+    "destination_bucket",
+    "is_enabled",
+    "is_paused",
+    "is_mirror",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,17 +89,25 @@ def _read(region: str) -> Inventory:
     mirrored = {
         n: one for n, one in buckets.items() if mirror and mirror_terms.has_bucket(mirror, one)
     }
-    rules = RuleRow.in_effect.filter(region__name=region, is_enabled=True)
-    enabled = list(rules.values_list("name", "bucket", "is_paused", named=True))
+    to_region = RuleRow.objects.filter(region__name=region).order_by()
+    rules = list(to_region.values_list(*_RULE_COLUMNS, named=True))
+    enabled = [
+        rule
+        for rule in rules
+        if rule.is_enabled and rule.bucket in buckets
+        if rule.owner in ("", buckets[rule.bucket].owner)
+    ]
     sent = {rule.bucket for rule in enabled}
     refused = dict(RefusedBucket.objects.filter(region=region).values_list("bucket", "reason"))
     jobs = CopyJob.objects.filter(region=region, kind=CopyKind.BACKFILL, state__in=OPEN_STATES)
     copying = set(jobs.values_list("bucket", flat=True))
     if mirror and mirror_terms.sends_all_buckets(mirror):
         copying |= mirrored.keys() - sent
-        complete = set(rules.filter(is_mirror=True).values_list("bucket", flat=True))
-        refused |= _blocked(mirror, [one for n, one in mirrored.items() if n not in complete])
-    named = set(RuleRow.objects.filter(region__name=region).values_list("bucket", flat=True))
+        # Only an ordinary rule can keep a bucket from getting the mirror's.
+        doubtful = {n for r in rules if not r.is_mirror for n in (r.bucket, r.destination_bucket)}
+        doubtful -= {rule.bucket for rule in enabled if rule.is_mirror}
+        refused |= _blocked(mirror, [mirrored[name] for name in doubtful & mirrored.keys()])
+    named = {rule.bucket for rule in rules}
     # The rule of a deleted bucket stays with the mirror that covers its name.
     deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
     absent = [
@@ -104,10 +121,10 @@ def _read(region: str) -> Inventory:
         mirror=mirror,
         count=len(buckets),
         mirrored=mirrored,
-        mirror_rules={name: bucket for name, bucket, _ in enabled if bucket in mirrored},
+        mirror_rules={rule.name: rule.bucket for rule in enabled if rule.bucket in mirrored},
         outside=named - mirrored.keys() - deleted,
         copying=sorted((copying & mirrored.keys()) - refused.keys()),
-        paused=sorted(name for _, name, is_paused in enabled if is_paused and name in mirrored),
+        paused=sorted(r.bucket for r in enabled if r.is_paused and r.bucket in mirrored),
         absent=[name for name in absent if name not in not_needed],
         not_needed=[name for name in absent if name in not_needed],
         refused=refused,

@@ -469,7 +469,10 @@ def _describe_loss(
     missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"
     if report_age_seconds is None:
         backlog = missing if changes else "nothing"
-        return f"{region} has {backlog} left to send. A planned fail-over loses no copied write."
+        return (
+            f"{region} has {backlog} left to send. A planned fail-over loses no write that a rule "
+            "copies."
+        )
     at_risk = max((row.seconds_at_risk for row in rows), default=report_age_seconds)
     return (
         f"The writes of the last {format_duration(at_risk)} in {region} may be missing here. "

@@ -135,3 +135,12 @@ def test_origin_refuses_writes_after_a_failover(s3):
     mirror = activate_mirror(MAIN, origin="us-east-1")
     fail_over(MAIN, main=MAIN)
     assert (mirror_terms.main_region(mirror), held()) == (MAIN, {"held"})
+
+
+def test_admin_and_rest_say_where_to_create_a_covered_bucket(s3, admin_client):
+    activate_mirror(MAIN, origin=MAIN)
+    fields = {"name": "photos", "owner": "root"}
+    page = admin_client.post("/admin/storage/bucket/add/", fields, follow=True)
+    rest = admin_client.post("/api/buckets/", fields, content_type="application/json")
+    assert (page.status_code, rest.status_code) == (200, 503)
+    assert all(f"Create photos in {MAIN}" in response.text for response in (page, rest))
