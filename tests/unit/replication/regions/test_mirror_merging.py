@@ -1,0 +1,74 @@
+"""Comparing the terms of mirrors, and merging the states of two regions."""
+
+from dataclasses import replace
+from itertools import product
+
+import pytest
+
+from replication.regions.mirrors import core
+from replication.regions.mirrors.core import Offer, State, make_terms
+
+US, EU = "us", "eu"
+NAMES = ("app", "app-1", "app-12", "logs", "tmp-1")
+PATTERNS = ((), ("app*",), ("app-?",), ("app-*", "logs"), ("*-1",), ("*",))
+TERMS = [make_terms(include, exclude) for include, exclude in product(PATTERNS, PATTERNS)]
+
+
+def covered(terms):
+    return set(filter(terms.covers, NAMES))
+
+
+def test_terms_that_give_no_more_cover_no_other_bucket():
+    for former, wanted in product(TERMS, TERMS):
+        assert core.gives_more(former, wanted) or covered(wanted) <= covered(former)
+
+
+def test_common_terms_cover_nothing_that_either_leaves_out():
+    for ours, theirs in product(TERMS, TERMS):
+        assert covered(core.common_terms(ours, theirs)) <= covered(ours) & covered(theirs)
+
+
+def offered(state, offer_id, **terms):
+    offer = Offer(offer_id=offer_id, origin=US, terms=make_terms(**terms), offered_ms=int(offer_id))
+    return replace(state, offer=offer)
+
+
+def accepted(state):
+    return core.accepted(state, US, 10, adopted=(), foreign=())
+
+
+def exchanged(origin, standby):
+    origin = core.merge(origin, standby, own=US, region=EU, now_ms=20)
+    return origin, core.merge(standby, origin, own=EU, region=US, now_ms=20)
+
+
+@pytest.fixture
+def states():
+    origin, standby = exchanged(offered(State(), "1", include=["app*"]), State())
+    return exchanged(origin, accepted(standby))
+
+
+def test_region_cannot_widen_terms_by_claiming_that_they_were_accepted(states):
+    origin, standby = states
+    wider = replace(standby.mirror, include=(), writes="both")
+
+    assert exchanged(origin, State(mirror=wider))[0] == origin
+    assert exchanged(origin, State(mirror=replace(wider, offer_id="2")))[0] == origin
+    assert exchanged(State(), standby)[0] == State()
+
+
+def test_accept_of_a_withdrawn_offer_is_undone(states):
+    origin, standby = exchanged(offered(states[0], "2", writes="both"), states[1])
+
+    origin, standby = exchanged(origin.without_offer(), accepted(standby))
+
+    assert core.terms_of(standby.mirror) == core.terms_of(origin.mirror) == make_terms(["app*"])
+
+
+def test_buckets_left_out_in_both_regions_at_once_stay_out(states):
+    origin, standby = (
+        replace(state, mirror=core.with_terms(state.mirror, make_terms(["app*"], [name]), 15))
+        for state, name in zip(states, ("app", "app-1"), strict=True)
+    )
+
+    assert [covered(state.mirror) for state in exchanged(origin, standby)] == [{"app-12"}] * 2
