@@ -70,9 +70,9 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
                 f"{settings.RS3GW_REGION}. Remove the line `region` to use it here."
             )
             raise BadConfiguration([Problem(problem, (REGION,))])
-    wanted = read_document(given, KINDS)
+    wanted: Document = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
-    current = _current_document()
+    current: Document = _current_document()
     mirrored = {name: _SECTIONS[name].mirrored() for name in wanted}
     wanted, of_mirrors = keep_fields(current, wanted, mirrored)
     if is_pruning:

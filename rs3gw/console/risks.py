@@ -11,6 +11,7 @@ from replication.models import BucketReplicationConfig
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, main_sites, mirror_reports, takeover_plan
 from replication.regions.failover.core import Phase
+from replication.regions.mirrors import mirror_states
 from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
@@ -26,6 +27,7 @@ from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
+MIRROR_PERMISSION = "replication.change_replicationregion"
 QUOTA_LOW, QUOTA_FULL = 0.8, 0.95
 
 
@@ -34,6 +36,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
     return [
         *_pause_findings(links),
         *_failover_findings(),
+        *_mirror_offer_findings(),
         *_held_change_findings(),
         *_redundancy_findings(),
         *_disk_and_quota_findings(),
@@ -98,6 +101,18 @@ def _failover_findings() -> Iterator[Finding]:
             yield Finding(
                 "info", f"This region refuses writes to {abbreviated_list(held)}", detail, [button]
             )
+
+
+def _mirror_offer_findings() -> Iterator[Finding]:
+    button = Button("Open mirrors", "admin:mirrors", permission=MIRROR_PERMISSION)
+    for region, state in mirror_states.read_all().items():
+        if offer := state.open_offer:
+            subject = "new terms for the mirror" if state.mirror else "a mirror"
+            if offer.origin == region:
+                headline, where = f"{region} offers {subject}", "here"
+            else:
+                headline, where = f"{region} has yet to accept {subject}", "there"
+            yield Finding("info", headline, f"An admin {where} must accept the offer.", [button])
 
 
 def _held_change_findings() -> Iterator[Finding]:

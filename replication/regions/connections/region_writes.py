@@ -21,6 +21,7 @@ from replication.models import (
     StorageClass,
 )
 from replication.regions import grant_rows, mirror_terms, share_agreements
+from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.core.shares import (
     ENDPOINT,
@@ -103,6 +104,13 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     return ReplicationRegion.objects.get(name=name)
 
 
+def _forget_mirror_offer(region: str, author: str) -> None:
+    """Keep a later region of the same name from accepting an offer that was not meant for it."""
+    state = registers.read(OFFER_SCOPE, region)
+    if state and state.get("offer"):
+        put_register(scope=OFFER_SCOPE, name=region, value={**state, "offer": None}, author=author)
+
+
 def _is_in_use(rule: BucketReplicationConfig) -> bool:
     return not (bucket_status(rule).is_lost or is_made_by_mirror(rule.to_rule()))
 
@@ -143,6 +151,7 @@ def delete_region(
         delete_rule(rule=rule, author=author)
     if region.kind == RegionKind.RS3GW:
         share_agreements.stop_sharing(region.name, author=author)
+        _forget_mirror_offer(region.name, author)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)
     grant_rows.end_grants_and_claims(region=region.name)

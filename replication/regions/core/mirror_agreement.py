@@ -11,6 +11,8 @@ from typing import Any
 
 from replication.regions.core.drill_names import DRILL_PREFIX
 
+# Registers with the offer that is not accepted yet, by the other region.
+OFFER_SCOPE = "mirror-offer"
 WRITES_MAIN = "main"
 WRITES_BOTH = "both"
 # A mirror's fail-over is decided like that of a bucket, under a name that no bucket can have.
@@ -52,6 +54,9 @@ class Mirror(Terms):
         adopted: Incarnations of buckets that the accepting region made itself, and into which a
             rule of the origin already copied.
         foreign: Names that a rule of the origin already copied into another account's bucket.
+        inherited: Third regions whose buckets the origin had when the mirror began, such as a
+            region that it has replaced. Those buckets count as the origin's.
+        unrelated: Incarnations of such regions' buckets that only the accepting region had.
         offer_id: The offer that was accepted last.
     """
 
@@ -61,14 +66,19 @@ class Mirror(Terms):
     revisions: tuple[Terms, ...] = ()
     adopted: frozenset[str] = frozenset()
     foreign: frozenset[str] = frozenset()
+    inherited: frozenset[str] = frozenset()
+    unrelated: frozenset[str] = frozenset()
     offer_id: str = ""
 
     def has_bucket(
         self, name: str, *, own: str, made_in: str, made_at_ms: int, incarnation: str
     ) -> bool:
         """Return whether a bucket of region `own` is part of the mirror, as source or as copy."""
-        if made_in not in (own, self.region) or not self.covers(name):
+        if not self.covers(name):
             return False
+        if made_in not in (own, self.region):
+            is_inherited = made_in in self.inherited and made_at_ms < self.since_ms
+            return is_inherited and incarnation not in self.unrelated
         if made_in == self.origin or incarnation in self.adopted:
             return True
         # The accepting region's buckets from before their name was covered stay its own.
@@ -83,6 +93,8 @@ class Mirror(Terms):
             "revisions": [terms.terms_json() for terms in self.revisions],
             "adopted": sorted(self.adopted),
             "foreign": sorted(self.foreign),
+            "inherited": sorted(self.inherited),
+            "unrelated": sorted(self.unrelated),
             "offer_id": self.offer_id,
         }
 
@@ -109,6 +121,8 @@ def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
         revisions=tuple(map(parse_terms, value.get("revisions", ()))),
         adopted=frozenset(map(str, value.get("adopted", ()))),
         foreign=frozenset(map(str, value.get("foreign", ()))),
+        inherited=frozenset(map(str, value.get("inherited", ()))),
+        unrelated=frozenset(map(str, value.get("unrelated", ()))),
         offer_id=str(value.get("offer_id", "")),
     )
 

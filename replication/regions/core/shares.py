@@ -221,6 +221,9 @@ def share_needed_to_send(
     """Return the kind that must be shared for region `to` to get a change; None for never."""
     if stays_in_region(scope, value) or (value is not None and value.get("is_withdrawn")):
         return None
+    if value is not None and value.get("is_mirror"):
+        # A mirror is between two regions, so no other one applies its rules.
+        return None
     if scope.startswith(f"{SHARED_SCOPE}:") and scope != f"{SHARED_SCOPE}:{to}":
         return None
     if scope == REGION_SCOPE and value is not None and value.get("kind") != S3_KIND:

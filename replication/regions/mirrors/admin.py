@@ -54,7 +54,7 @@ class TermsForm(forms.Form):
         label="Which region takes writes?",
         choices=[
             (WRITES_MAIN, "Only the main region. The other is a read-only standby."),
-            (WRITES_BOTH, "Both. If both change one object, its conflict strategy decides."),
+            (WRITES_BOTH, "Both. If they change the same object, the later write wins by default."),
         ],
         initial=WRITES_MAIN,
         widget=forms.RadioSelect,

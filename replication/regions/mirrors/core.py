@@ -191,10 +191,8 @@ class State:
         )
 
 
-def accepted(
-    state: State, region: str, at_ms: int, *, adopted: Iterable[str], foreign: Iterable[str]
-) -> State:
-    """Return the state after its offer was accepted."""
+def accepted(state: State, region: str, at_ms: int, found: Mirror | None = None) -> State:
+    """Return the state after its offer was accepted; `found` names the exceptional buckets."""
     offer = state.offer
     assert offer is not None
     first = Mirror(
@@ -207,11 +205,14 @@ def accepted(
         since_ms=at_ms,
     )
     mirror = with_terms(state.mirror or first, offer.terms, at_ms)
+    found = found or mirror
     mirror = replace(
         mirror,
         offer_id=offer.offer_id,
-        adopted=mirror.adopted.union(adopted),
-        foreign=mirror.foreign.union(foreign),
+        adopted=mirror.adopted | found.adopted,
+        foreign=mirror.foreign | found.foreign,
+        inherited=mirror.inherited | found.inherited,
+        unrelated=mirror.unrelated | found.unrelated,
     )
     return replace(state, mirror=mirror, offer=None)
 
@@ -223,7 +224,7 @@ def merge(ours: State, theirs: State, *, own: str, region: str, now_ms: int) -> 
     offer, mirror = ours.open_offer, theirs.mirror
     if offer and offer.origin == own and mirror and mirror.offer_id == offer.offer_id:
         at_ms = int((mirror.revisions or (mirror,))[-1].since_ms)
-        ours = accepted(ours, region, at_ms, adopted=mirror.adopted, foreign=mirror.foreign)
+        ours = accepted(ours, region, at_ms, mirror)
     return _merge_offers(_merge_terms(ours, theirs, now_ms), theirs, own, region)
 
 

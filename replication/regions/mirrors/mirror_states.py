@@ -8,10 +8,10 @@ from replication.log import registers
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.regions import mirror_terms, share_agreements
+from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.mirrors.core import Offer, State
 
-OFFER_SCOPE = "mirror-offer"
 # The offer that a pairing token carries, by the ID of its invitation.
 TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
 # The shares that this region offers only because of the mirror.

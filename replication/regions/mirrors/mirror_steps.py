@@ -70,7 +70,7 @@ def offer(region: str, terms: Terms, *, author: str) -> str:
         # A mirror that the other region has ended must not take the new offer with it.
         state_exchange.merge_state(region, replace(theirs, offer=None))
         state = mirror_states.read(region)
-        _refuse_if(_role_refusal(region, replace(theirs, offer=theirs.open_offer)))
+        _refuse_if(_role_refusal(region, theirs))
         offered = replace(state.without_offer(), offer=offered.offer)
         mirror_states.save(region, state, offered, author=author)
     return ""
@@ -132,8 +132,9 @@ def fetch_offer(region: str) -> Offer | None:
     """
     _refuse_if(preconditions.pair_refusal(region, is_origin=False))
     ours = mirror_states.read(region)
-    theirs, _ = _ask(region, lambda row: state_exchange.send_state(row, ours))
+    theirs, refusal = _ask(region, lambda row: state_exchange.send_state(row, ours))
     state_exchange.merge_state(region, theirs)
+    _refuse_if(refusal)
     known = mirror_states.read(region).open_offer
     return known if known and known.origin == region and known == theirs.open_offer else None
 
@@ -155,7 +156,7 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     if present is None:
         if state.mirror and state.mirror.origin == region:
             return _announce(region, author)
-        if state.mirror or state.open_offer and state.open_offer.origin != region:
+        if state.mirror or (state.open_offer and state.open_offer.origin != region):
             raise ControlError(f"This region made the offer. Accept it in {region}.")
         raise NoSuchMirror(region)
     if offer_id not in ("", present.offer_id):
@@ -170,12 +171,9 @@ def _accepted(region: str, state: State, report: progress.Report) -> State:
     # Every bucket that is here now must count as older than the mirror.
     made_ms = [round(one.created_at.timestamp() * 1000) for one in local if one.region != region]
     at_ms = max(clock.now_ms(), max(made_ms, default=0) + 1)
-    mirror = core.accepted(state, region, at_ms, adopted=(), foreign=()).mirror
+    mirror = core.accepted(state, region, at_ms).mirror
     assert mirror is not None
-    fed = [one for one in progress.name_holders(mirror, report, local) if one.name in report["fed"]]
-    adopted = [str(one.incarnation) for one in fed if progress.is_adoptable(one, report)]
-    foreign = [one.name for one in fed if not progress.is_adoptable(one, report)]
-    return core.accepted(state, region, at_ms, adopted=adopted, foreign=foreign)
+    return core.accepted(state, region, at_ms, progress.with_local_buckets(mirror, report, local))
 
 
 def decline(region: str, *, author: str) -> str:

@@ -27,6 +27,7 @@ from replication.regions.sending import region_routes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
 
 
 class NoSuchMirror(Rs3gwError):
@@ -47,6 +48,7 @@ class Report(TypedDict):
     """The buckets that a region made. Names that are left out are not sent to the other one.
 
     `fed` has the owners of the covered buckets that an ordinary rule already copies there.
+    `inherited` has the third regions in which covered buckets were made.
     """
 
     copied: list[str]
@@ -54,7 +56,9 @@ class Report(TypedDict):
     name_taken: dict[str, str]
     blocked: dict[str, str]
     fed: dict[str, str]
+    inherited: list[str]
     left_out_count: int
+    has_mirror: bool
 
 
 MIRROR_REPORT = Endpoint(
@@ -152,18 +156,21 @@ def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStat
         exclude=mirror.exclude,
         writes=mirror.writes,
         accepted_at=clock.from_ms(mirror.since_ms) if state.mirror else None,
-        offer=offer
-        and MirrorOffer(
-            offer_id=offer.offer_id,
-            include=offer.terms.include,
-            exclude=offer.terms.exclude,
-            writes=offer.terms.writes,
-            offered_at=clock.from_ms(offer.offered_ms),
-            is_declined=offer.is_declined,
-        ),
+        offer=_describe_offer(offer) if offer else None,
         buckets=buckets,
         next_step=_next_step(region, state),
         problem=problem,
+    )
+
+
+def _describe_offer(offer: core.Offer) -> MirrorOffer:
+    return MirrorOffer(
+        offer_id=offer.offer_id,
+        include=offer.terms.include,
+        exclude=offer.terms.exclude,
+        writes=offer.terms.writes,
+        offered_at=clock.from_ms(offer.offered_ms),
+        is_declined=offer.is_declined,
     )
 
 
@@ -178,7 +185,12 @@ def _next_step(region: str, state: State) -> str:
 def _mirror_of(region: str, state: State, *, for_offer: bool) -> Mirror | None:
     """Return the mirror as it is, or as it would be if the offer were accepted now."""
     if for_offer and state.offer:
-        return core.accepted(state, region, clock.now_ms(), adopted=(), foreign=()).mirror
+        mirror = core.accepted(state, region, clock.now_ms()).mirror
+        if mirror is None or mirror.origin == region:
+            return mirror
+        served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
+        made_in = frozenset(served.values_list("region", flat=True).distinct())
+        return replace(mirror, inherited=made_in - {region, mirror.origin})
     return state.mirror
 
 
@@ -190,12 +202,17 @@ def _buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
     except PeerError:
         theirs = _report_from_copies(mirror, local)
         problem = f"{mirror.region} does not answer, so only the buckets known here are counted."
+    if not (for_offer or theirs["has_mirror"]):
+        problem = (
+            f"{mirror.region} does not know this mirror; it may have lost its data. End the "
+            "mirror here, and set it up again."
+        )
+    if for_offer and mirror.origin == mirror.region:
+        mirror = with_local_buckets(mirror, theirs, local)
     adopted = [one.name for one in local if str(one.incarnation) in mirror.adopted]
     taken = {**theirs["name_taken"], **ours["name_taken"]}
     if mirror.origin == mirror.region:
-        holders = name_holders(mirror, theirs, local)
-        adopted += [one.name for one in holders if for_offer and is_adoptable(one, theirs)]
-        taken |= {one.name: _taken_here(one.name) for one in holders if one.name not in adopted}
+        taken |= {one.name: _taken_here(one.name) for one in _name_holders(mirror, theirs, local)}
     blocked = {**theirs["blocked"], **ours["blocked"]}
     stuck = {*taken, *blocked}
     waiting = {*ours["waiting"], *theirs["waiting"]} - stuck
@@ -225,16 +242,46 @@ def _taken_here(name: str) -> str:
     )
 
 
-def name_holders(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> list[Bucket]:
+def with_local_buckets(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> Mirror:
+    """Return a mirror that is being accepted, with the roles of the buckets that are here."""
+    own, names, fed = settings.RS3GW_REGION, _sent_names(origins), origins["fed"]
+    inherited = frozenset(origins["inherited"]) - {own, mirror.region}
+    unrelated = (
+        one
+        for one in local
+        if one.region in inherited
+        and one.name not in names
+        and not mirror_terms.has_bucket(mirror, one)
+    )
+    mirror = replace(mirror, inherited=inherited, unrelated=_incarnations(unrelated))
+    holders = [one for one in _name_holders(mirror, origins, local) if one.name in fed]
+    adopted = [one for one in holders if (one.region, one.owner) == (own, fed[one.name])]
+    return replace(
+        mirror,
+        adopted=mirror.adopted | _incarnations(adopted),
+        foreign=frozenset(one.name for one in holders) - {one.name for one in adopted},
+    )
+
+
+def _incarnations(buckets: Iterable[Bucket]) -> frozenset[str]:
+    return frozenset(str(bucket.incarnation) for bucket in buckets)
+
+
+def _sent_names(report: Report) -> set[str]:
+    return {*report["copied"], *report["waiting"], *report["name_taken"]}
+
+
+def _name_holders(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> list[Bucket]:
     """Return the buckets here that have the name of one of the origin's, but are not its copy."""
-    names = {*origins["copied"], *origins["waiting"], *origins["name_taken"]}
+    names = _sent_names(origins)
     return [one for one in local if one.name in names and not mirror_terms.has_bucket(mirror, one)]
 
 
-def is_adoptable(holder: Bucket, origins: Report) -> bool:
-    """Return whether a rule of the same account already copies into a bucket that was made here."""
-    is_own = holder.region == settings.RS3GW_REGION
-    return is_own and origins["fed"].get(holder.name) == holder.owner
+def _is_original(mirror: Mirror, bucket: Bucket) -> bool:
+    """Return whether this region, rather than the other one, brought a bucket into a mirror."""
+    if mirror.origin != mirror.region:
+        return bucket.region != mirror.region
+    return bucket.region == settings.RS3GW_REGION and str(bucket.incarnation) not in mirror.adopted
 
 
 def fetch_report(region: str, *, for_offer: bool) -> Report:
@@ -253,11 +300,21 @@ def handle_report(caller: Caller, query: ReportQuery) -> Report:
     state = mirror_states.read(caller.region)
     is_offered = state.offer is not None and state.offer.origin == settings.RS3GW_REGION
     mirror = _mirror_of(caller.region, state, for_offer=query["for_offer"] and is_offered)
-    return _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
+    report = _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
+    return {**report, "has_mirror": state.mirror is not None or state.open_offer is not None}
 
 
 def _empty_report() -> Report:
-    return Report(copied=[], waiting=[], name_taken={}, blocked={}, fed={}, left_out_count=0)
+    return Report(
+        copied=[],
+        waiting=[],
+        name_taken={},
+        blocked={},
+        fed={},
+        inherited=[],
+        left_out_count=0,
+        has_mirror=True,
+    )
 
 
 def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[str]]:
@@ -272,7 +329,7 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
             if mirror.origin != mirror.region and not name.startswith(DRILL_PREFIX):
                 left_out.append(name)
             continue
-        if bucket.region == mirror.region or str(bucket.incarnation) in mirror.adopted:
+        if not _is_original(mirror, bucket):
             continue
         own_rules = rules.of(bucket)
         if reason := rules.blocking_reason(bucket):
@@ -287,6 +344,7 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
             report["waiting"].append(name)
             if any(rule.is_enabled and not rule.is_mirror for rule in own_rules):
                 report["fed"][name] = bucket.owner
+    report["inherited"] = sorted(mirror.inherited)
     report["left_out_count"] = len(left_out)
     return report, left_out
 
@@ -304,8 +362,7 @@ def _report_from_copies(mirror: Mirror, local: Sequence[Bucket]) -> Report:
     report["copied"] = [
         bucket.name
         for bucket in local
-        if mirror_terms.has_bucket(mirror, bucket)
-        and (bucket.region == mirror.region or str(bucket.incarnation) in mirror.adopted)
+        if mirror_terms.has_bucket(mirror, bucket) and not _is_original(mirror, bucket)
     ]
     refusals = Refusal.objects.filter(region=mirror.region, cause=RefusalCause.NOT_ALLOWED)
     for name in filter(mirror.covers, refusals.values_list("bucket", flat=True)):

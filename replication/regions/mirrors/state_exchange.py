@@ -27,7 +27,7 @@ REFUSAL_CHARS_MAX = 500
 
 
 class StateAnswer(TypedDict):
-    """`refusal` says why the offer in the request was not stored."""
+    """`refusal` says why the offer in the request was not stored, or this region's withdrawn."""
 
     state: dict[str, Any]
     refusal: str
@@ -61,12 +61,16 @@ def handle_state(caller: Caller, message: dict[str, Any]) -> StateAnswer:
 
 
 def merge_state(region: str, theirs: State) -> str:
-    """Store what follows from another region's state; return why its offer is refused, or ""."""
+    """Store what follows from another region's state; return why an offer is refused, or ""."""
     own, ours, refusal = settings.RS3GW_REGION, mirror_states.read(region), ""
     if theirs.open_offer and theirs.open_offer.origin == region:
         refusal = preconditions.pair_refusal(region, is_origin=False)
-    heard = replace(theirs, offer=None) if refusal else theirs
-    merged = core.merge(ours, heard, own=own, region=region, now_ms=clock.now_ms())
+    heard, kept = replace(theirs, offer=None) if refusal else theirs, ours
+    if ours.open_offer and ours.open_offer.origin == own:
+        # What was true at the offer may have changed before the accept.
+        problem = preconditions.pair_refusal(region, is_origin=True)
+        kept, refusal = ours.without_offer() if problem else ours, problem or refusal
+    merged = core.merge(kept, heard, own=own, region=region, now_ms=clock.now_ms())
     if merged != ours:
         author = f"region {region}"
         with audit_trail.collect_changes() as changes:
@@ -83,7 +87,7 @@ def _describe_change(before: State, after: State) -> str:
     if after.mirror and after.mirror != before.mirror:
         is_accepted = before.mirror is None or before.mirror.offer_id != after.mirror.offer_id
         return "accepted the mirror" if is_accepted else "narrowed the mirror"
-    return "offered a mirror" if after.open_offer else "declined or withdrew the offer of a mirror"
+    return "offered a mirror" if after.open_offer else "the offer of a mirror has ended"
 
 
 def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
@@ -106,7 +110,7 @@ def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
 def synchronize(region: ReplicationRegion, *, author: str) -> None:
     """Bring both regions to the same state and shares; raises `PeerError`."""
     before = mirror_states.read(region.name)
-    theirs, _ = send_state(region, before)
+    theirs = send_state(region, before)[0]
     merge_state(region.name, theirs)
     mirror = mirror_states.read(region.name).mirror
     ours, their_shares = share_agreements.offered_shares(region.name)

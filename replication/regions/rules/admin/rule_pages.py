@@ -21,7 +21,8 @@ from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
-from replication.regions.rules import rule_writes
+from replication.regions.core.mirror_rule_checks import how_to_leave_out
+from replication.regions.rules import mirror_guard, rule_writes
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
@@ -88,6 +89,8 @@ class RuleListMixin(AdminMixin):
     @admin.display(description="State", ordering="is_enabled")
     def status(self, rule: Any) -> SafeString:
         state = self._badge(rule)
+        if rule.is_mirror:
+            return format_html("{} mirror", state)
         return format_html("{} shared by {}", state, rule.home) if rule.home else state
 
     def _badge(self, rule: Any) -> SafeString:
@@ -183,7 +186,16 @@ class BucketReplicationConfigAdmin(
         messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        return ["name", "home", "missing_bucket"] if obj else []
+        return ["name", "home", "missing_bucket", "of_mirror"] if obj else []
+
+    def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        is_kept = obj is not None and obj.is_mirror and mirror_guard.is_protected(obj.to_rule())
+        return not is_kept and super().has_delete_permission(request, obj)
+
+    @admin.display(description="Part of a mirror")
+    def of_mirror(self, rule: BucketReplicationConfig) -> str:
+        advice = how_to_leave_out(rule.bucket, rule.region.name).replace("`", "")
+        return f"This rule cannot be deleted, switched off or narrowed. {advice}"
 
     @admin.display(description="Not in effect")
     def missing_bucket(self, rule: BucketReplicationConfig) -> str:
@@ -200,6 +212,7 @@ class BucketReplicationConfigAdmin(
         first, *others = self.fieldsets
         has_bucket = rule_writes.bucket_status(obj) is BucketStatus.PRESENT
         before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []
+        before += ["of_mirror"] if has_bucket and obj.is_mirror else []
         return [(None, {"fields": [*before, *first[1]["fields"], *after]}), *others]
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001

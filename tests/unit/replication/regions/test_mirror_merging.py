@@ -34,7 +34,7 @@ def offered(state, offer_id, **terms):
 
 
 def accepted(state):
-    return core.accepted(state, US, 10, adopted=(), foreign=())
+    return core.accepted(state, US, 10)
 
 
 def exchanged(origin, standby):

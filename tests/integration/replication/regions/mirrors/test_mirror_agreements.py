@@ -16,6 +16,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.property.regions.sites import SECRET, key_of
+from tests.property.regions.world import policy_document
 
 
 def test_accepted_offer_copies_buckets_and_accounts(regions):
@@ -28,15 +29,19 @@ def test_accepted_offer_copies_buckets_and_accounts(regions):
     for path in ("photos", "photos/a", "empty", "tmp-1"):
         us.put(path, "old" if "/" in path else "", account="carol")
 
+    eu.api("PATCH", "s3-users/bob/", {"display_name": "of the standby"})
+
     offered = us.rest("POST", "mirrors", {"region": EU, "exclude": ["tmp-*"]})
     assert (offered.status_code, offered.json()["state"]) == (201, "offered")
     assert us.rules() == {}
+    assert us.rest("POST", "mirrors", {"region": EU, "excludes": ["a"]}).status_code == 400
     assert us.rest("POST", f"mirrors/{EU}/accept").status_code == 400
     assert eu.rest("POST", f"mirrors/{US}/accept/").json()["state"] == "active"
     assert eu.rest("POST", f"mirrors/{US}/accept").status_code == 200
     work(us, eu)
 
     assert eu.get("photos/a", "carol") == "old"
+    assert us.api("GET", "s3-users/bob/")["display_name"] != "of the standby"
     both = {"covered": ["empty", "photos"], "copied": ["empty", "photos"]}
     assert us.buckets_of(EU) == {**both, "left_out": ["tmp-1"]}
     assert eu.buckets_of(US) == both
@@ -135,6 +140,15 @@ def test_offer_is_refused_with_the_reason(regions, monkeypatch, settings):
     assert us.rest("POST", "mirrors/", {"region": EU}, token).status_code == 403
 
 
+def test_offer_lapses_when_the_origin_stops_trusting_the_accounts(regions):
+    us, eu = regions
+    us.api("POST", "mirrors/", {"region": EU})
+    us.api("PATCH", f"regions/{EU}", {"has_same_accounts": False})
+
+    assert "has_same_accounts" in eu.rest("POST", f"mirrors/{US}/accept").json()["message"]
+    assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0
+
+
 def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
     (us, eu), ap = regions, new_region(AP)
     pair(us, ap)
@@ -149,3 +163,24 @@ def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
     work(eu, us, ap)
 
     assert ap.get("photos/a") == "from eu"
+
+
+def test_former_standby_mirrors_the_buckets_of_a_lost_origin(regions, new_region, network):
+    (us, eu), ap = regions, new_region(AP)
+    us.put("photos")
+    us.put("photos", policy_document("photos", "Public"), {"policy": ""})
+    us.put("photos/a", "from us")
+    us.api("PUT", "buckets/photos/history/", {"days": 3})
+    mirror(us, eu)
+    del network.sites[US]
+    eu.api("DELETE", f"mirrors/{US}")
+    pair(eu, ap)
+
+    mirror(eu, ap)
+    eu.put("photos/b", "from eu")
+    work(eu, ap)
+
+    assert (ap.get("photos/a"), ap.get("photos/b")) == ("from us", "from eu")
+    assert (ap.s3("", "GET", "/photos/a").status, ap.put("photos/c")) == (200, 503)
+    assert ap.api("GET", "buckets/photos/history/")["days"] == 3
+    assert ap.buckets_of(EU) == eu.buckets_of(AP) == {"covered": ["photos"], "copied": ["photos"]}

@@ -10,6 +10,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 )
 from tests.mirrors import fail_over
 from tests.property.regions.sites import key_of
+from tests.property.regions.world import policy_document
 
 REPLICATION = (
     "<ReplicationConfiguration><Role>arn:aws:iam::1:role/copy</Role><Rule><ID>copy</ID>"
@@ -91,6 +92,7 @@ def test_taken_name_is_shown_and_not_displaced(regions):
         eu.put(name, account=account)
         us.put(name)
         us.put(f"{name}/a", "from us")
+    us.put("fed", policy_document("fed", "Public"), {"policy": ""})
     us.api("POST", "rules/", {"name": "feeding", "bucket": "fed", "region": EU})
     mirror(us, eu)
 
@@ -100,6 +102,7 @@ def test_taken_name_is_shown_and_not_displaced(regions):
     assert (eu.get("unrelated/a"), eu.get("theirs/a", "bob")) == (404, 404)
     assert eu.put("unrelated/b") == eu.put("theirs/b", account="bob") == 200
     assert (eu.get("fed/a"), eu.put("fed/b")) == ("from us", 503)
+    assert eu.s3("", "GET", "/fed/a").status == 200
 
     eu.delete("unrelated/b")
     eu.delete("unrelated")
@@ -153,3 +156,20 @@ def test_rules_are_made_in_batches_and_idle_node_reads_no_buckets(
         with django_assert_max_num_queries(3):
             assert not mirror_rules.is_pass_due()
     assert list(us.rules()) == [f"photos@{EU}"]
+
+
+def test_earlier_rule_into_another_accounts_bucket_stays_outside_the_mirror(regions):
+    us, eu = regions
+    eu.put("shared", account="bob")
+    eu.api("PUT", f"openings/{US}/shared/alice/")
+    us.put("shared")
+    rule = {"name": "earlier", "bucket": "shared", "region": EU, "filter": {"prefix": "a"}}
+    us.api("POST", "rules/", rule)
+    mirror(us, eu)
+
+    us.put("shared/a")
+    us.put("shared/b")
+    work(us, eu)
+
+    assert (eu.get("shared/a", "bob"), eu.get("shared/b", "bob")) == ("", 404)
+    assert us.buckets_of(EU)["name_taken"] == eu.buckets_of(US)["name_taken"] == ["shared"]
