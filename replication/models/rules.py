@@ -7,12 +7,13 @@ from typing import Any
 from django.core.validators import MaxValueValidator, MinValueValidator
 from django.db import models
 from django.db.models import Exists, OuterRef, Q
+from django.db.models.expressions import RawSQL
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import PRIORITY_MAX, OnExit, PriorityClass, Rule
 from replication.models.log import Lane
 from replication.models.regions import ReplicationRegion
-from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.models import Bucket
 
 
 def _note_change() -> None:
@@ -47,9 +48,10 @@ class RulesInEffect(models.Manager["BucketReplicationConfig"]):
     """
 
     def get_queryset(self) -> models.QuerySet["BucketReplicationConfig"]:
-        of_another = Bucket.objects.filter(
-            name=OuterRef("bucket"), state__in=[BucketState.LIVE, BucketState.DELETE_CONFLICT]
-        ).exclude(owner=OuterRef("owner"))
+        # SQLite uses the partial index of names only if the states are literals, as in the index.
+        is_served = RawSQL("state IN ('live', 'delete_conflict')", (), models.BooleanField())
+        served = Bucket.objects.filter(is_served, name=OuterRef("bucket"))
+        of_another = served.exclude(owner=OuterRef("owner"))
         return RuleQuerySet(self.model).filter(Q(owner="") | ~Exists(of_another))
 
 
