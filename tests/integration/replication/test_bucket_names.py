@@ -34,7 +34,7 @@ HOLDERS = {
     ],
     "jobs": ["CopyJob.bucket", "CopyJob.cursor_bucket", "job:", "job-progress:"],
     "bandwidth limit": ["BandwidthLimit.name", "bandwidth:"],
-    "main site": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
+    "main region": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
     "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:"],
     "held changes": ["held-change:"],
     "read-through": ["ReplicationRegion.read_through_buckets"],
