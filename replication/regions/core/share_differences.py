@@ -1,6 +1,6 @@
 """Compares the shared settings of two regions, and decides which region sends one again."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -49,7 +49,7 @@ class Difference:
     """How one kind of settings compares in two regions.
 
     Attributes:
-        count_here, count_there: Without those that a region keeps to itself.
+        count_here, count_there: Without taken names, and those that a region keeps to itself.
         different: How many are missing on one side or differ; `names` has the first of them.
         taken: Names under which each region has its own; they do not count as different.
         advice: What to do about `names` and `taken`; "" if both are empty.
@@ -67,18 +67,22 @@ class Difference:
 
 def compare(scope: str, ours: Summaries, theirs: Summaries) -> Difference:
     differing = differing_names(ours, theirs)
-    taken = sorted(name for name in ours.keys() & theirs if _is_taken(ours[name], theirs[name]))
+    taken = {name for name in ours.keys() & theirs if _is_taken(ours[name], theirs[name])}
     return Difference(
         kind=KINDS[scope][0],
         label=KINDS[scope][1],
-        count_here=sum(bool(_shared_digest(one)) for one in ours.values()),
-        count_there=sum(bool(_shared_digest(one)) for one in theirs.values()),
+        count_here=sum(
+            bool(_shared_digest(one)) for name, one in ours.items() if name not in taken
+        ),
+        count_there=sum(
+            bool(_shared_digest(one)) for name, one in theirs.items() if name not in taken
+        ),
         different=len(differing),
         names=[
             ours.get(name, _ABSENT).label or theirs.get(name, _ABSENT).label or name
             for name in differing[:NAMES_MAX]
         ],
-        taken=taken[:NAMES_MAX],
+        taken=sorted(taken)[:NAMES_MAX],
         advice=_advice(scope, differing, taken),
     )
 
@@ -126,7 +130,7 @@ def _is_taken(ours: Summary, theirs: Summary) -> bool:
     return bool(ours.digest and theirs.digest and is_other)
 
 
-def _advice(scope: str, differing: Sequence[str], taken: Sequence[str]) -> str:
+def _advice(scope: str, differing: Sequence[str], taken: Collection[str]) -> str:
     sentences = []
     if differing and scope == CLASS_SCOPE:
         sentences.append("Storage classes are not shared. Create each one in both regions.")

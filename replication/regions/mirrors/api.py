@@ -43,7 +43,7 @@ MirrorSerializer = serializer_of(
 serializer_of(
     Difference,
     "SettingDifference",
-    count_here="Without those that a region keeps to itself.",
+    count_here="Without taken names, and those that a region keeps to itself.",
     different="How many are missing in one region, or differ.",
     names="The first 100 of those.",
     taken="Names under which each region has its own; they do not count as different.",

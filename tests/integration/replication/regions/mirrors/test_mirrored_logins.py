@@ -113,7 +113,7 @@ def test_existing_people_arrive_and_taken_names_are_shown(mirrored):
             "people": ["admin"],
             "targets": ["own"],
         }
-        assert not differences(US)
+        assert all(one.count_here == one.count_there and not one.different for one in compared)
     assert eu.rest("DELETE", f"tokens/{token['id']}/", token=us.veras_token).status_code == 204
     work(us, eu)
     for region in mirrored:
