@@ -134,6 +134,7 @@ _WITH_OWN_SQL = integration(
     "replication",
     "storage",
     "console/test_admin_pages.py",
+    "console/test_bucket_copies.py",
     "monitoring/test_metrics.py",
     "console/test_overview.py",
     "s3/lifecycle/test_lifecycle_walk.py",
