@@ -22,12 +22,12 @@ class Scope(Enum):
 
 
 class Standby(Enum):
-    """How a setting must be configured on a standby site."""
+    """How a setting must be configured on a standby."""
 
     SAME = auto()
     # The same value, but a weaker one must not reach it without approval there.
     SAME_UNLESS_WEAKER = auto()
-    # The same value, without effect while another site is the main site.
+    # The same value, without effect while another region is the main one.
     SAME_BUT_INACTIVE = auto()
     OWN = auto()
 

@@ -11,7 +11,7 @@ from tests.integration.console import admin_urls
 STOCK = re.compile(
     r"-{9}|Save and (add|continue|view)|pbkdf2|argon2|<strong>hash|Raw passwords|Designates"
     r"|characters or fewer|Hold down|Password-based|for security.s sake|>Home<|>Go<|admin site"
-    r"|related-widget|class=\"form-row|:\s*</(label|legend)>|successfully|quality time"
+    r"|related-widget|class=\"form-row|:\s*</(label|legend)>|successfully|quality time|[Mm]ain site"
 )
 OTHER_PAGES = [
     "/admin/auth/",
