@@ -58,6 +58,8 @@ SCOPES_WITHOUT_BUCKETS = {
     "alert:",
     "alert_channel:",
     "alert_rule:",
+    "api_token:",
+    "used_code:",
     "drill-schedule:",
     "mail_server:",
     "mirror:",
