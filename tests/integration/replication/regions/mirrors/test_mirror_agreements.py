@@ -1,9 +1,14 @@
 """Offering, accepting, changing and ending a mirror."""
 
+from dataclasses import replace
+
+import pytest
 from django.contrib.auth import get_user_model
 
 from cluster import selectors as cluster
 from replication.regions.core.shares import MIRROR_SHARES
+from replication.regions.mirrors import state_exchange
+from rs3gw.common import identity
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, users
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -51,6 +56,7 @@ def test_accepted_offer_copies_buckets_and_accounts(regions):
     assert us.rest("PATCH", f"regions/{EU}", {"has_same_accounts": False}).status_code == 400
 
 
+@pytest.mark.long
 def test_token_pairs_and_mirrors_with_one_request_on_each_side(new_region):
     us, eu = new_region(US), new_region(EU)
     us.put("photos")
@@ -132,6 +138,12 @@ def test_offer_is_refused_with_the_reason(regions, monkeypatch, settings):
         older = {EU: ["eu-2"], US: []}
         patch.setattr(cluster, "nodes_without", lambda _: older[settings.RS3GW_REGION])
         assert "Upgrade eu-2" in refusal()
+    with monkeypatch.context() as patch:
+        unknown = replace(state_exchange.MIRROR_STATE, path="/_cluster/of-a-later-release")
+        patch.setattr(state_exchange, "MIRROR_STATE", unknown)
+        with eu.entered():
+            node = identity.load().node_id
+        assert f"Upgrade {node} in {EU}" in refusal()
     eu.api("PATCH", f"regions/{US}", {"has_same_accounts": False})
     assert "has_same_accounts" in refusal()
     assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0
@@ -149,6 +161,7 @@ def test_offer_lapses_when_the_origin_stops_trusting_the_accounts(regions):
     assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0
 
 
+@pytest.mark.long
 def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
     (us, eu), ap = regions, new_region(AP)
     pair(us, ap)
@@ -165,6 +178,7 @@ def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
     assert ap.get("photos/a") == "from eu"
 
 
+@pytest.mark.long
 def test_former_standby_mirrors_the_buckets_of_a_lost_origin(regions, new_region, network):
     (us, eu), ap = regions, new_region(AP)
     us.put("photos")

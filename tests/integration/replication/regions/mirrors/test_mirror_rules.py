@@ -1,5 +1,7 @@
 """The rules of a mirror, and the buckets that they cannot copy."""
 
+import pytest
+
 from replication.regions.mirrors import mirror_rules
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -110,6 +112,7 @@ def test_taken_name_is_shown_and_not_displaced(regions):
     assert eu.get("unrelated/a") == "from us"
 
 
+@pytest.mark.long
 def test_both_regions_send_new_buckets_but_not_the_standbys_earlier_ones(regions):
     us, eu = regions
     us.put("photos")
@@ -126,6 +129,7 @@ def test_both_regions_send_new_buckets_but_not_the_standbys_earlier_ones(regions
     assert eu.get("later/b") == ""
 
 
+@pytest.mark.long
 def test_new_main_region_mirrors_its_buckets_back(regions):
     us, eu = regions
     us.put("photos")
@@ -158,6 +162,7 @@ def test_rules_are_made_in_batches_and_idle_node_reads_no_buckets(
     assert list(us.rules()) == [f"photos@{EU}"]
 
 
+@pytest.mark.long
 def test_earlier_rule_into_another_accounts_bucket_stays_outside_the_mirror(regions):
     us, eu = regions
     eu.put("shared", account="bob")
