@@ -95,7 +95,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 
     left = forms.ChoiceField(
         choices=[
-            ("", "ask me if there are any"),
+            ("", "are shown to me before I decide"),
             (OnDeselect.KEEP, "stay as they are there"),
             (OnDeselect.REMOVE, "are removed there, by a job"),
         ],
