@@ -70,7 +70,7 @@ def test_node_list_and_leave_require_administrator(seeded, administrator, ticker
     assert administrator.delete("/api/cluster/nodes/node-1/leave").status_code == 409
 
 
-def test_leave_can_be_cancelled_until_complete(seeded, administrator, ticker):
+def test_node_leave_can_be_cancelled_by_rest_only_while_pending(seeded, administrator, ticker):
     seeded("node-2")
     path = "/api/cluster/nodes/node-1/leave"
     assert administrator.get(path).status_code == 404

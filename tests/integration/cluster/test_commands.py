@@ -85,7 +85,7 @@ def _record_leave_progress():
     LeaveRun.objects.update(step="moving", done=3, total=7, rate_per_second=2)
 
 
-def test_leave_is_cancelled_from_the_command_line(seeded, ticker, state_of):
+def test_leave_command_with_cancel_keeps_node_active(seeded, ticker, state_of):
     seeded("node-2")
     with pytest.raises(CommandError, match="This node is not leaving"):
         _run("leave", "--cancel")

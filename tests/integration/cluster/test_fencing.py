@@ -122,7 +122,7 @@ def test_node_leaves_when_gossip_reports_its_removal(seeded):
     assert member_table.own_row().state == Lifecycle.LEFT
 
 
-def test_stale_refusal_for_other_writer_id_is_ignored(seeded):
+def test_removal_response_for_another_node_or_writer_id_is_ignored(seeded):
     seeded("node-2")
 
     removal.handle_removed_response(_refusal(_removal(actor=512)))
@@ -171,7 +171,7 @@ def test_removed_node_rejoins_automatically_if_configured(seeded, ticker, hooks,
     assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
-def test_restarted_member_refuses_writes_until_compared_with_peers(seeded, ticker):
+def test_restarted_member_refuses_writes_until_it_has_tried_its_peers(seeded, ticker):
     (two,) = seeded("node-2")
     joining.start()
 
@@ -182,7 +182,7 @@ def test_restarted_member_refuses_writes_until_compared_with_peers(seeded, ticke
     assert selectors.write_refusal_reason() == ""
 
 
-def test_new_node_is_copying_until_it_is_active(seeded, ticker):
+def test_joining_node_reports_initial_copy_until_active(seeded, ticker):
     assert not selectors.is_copying()
     (two,) = seeded("node-2")
     Node.objects.filter(is_self=True).update(state=Lifecycle.JOINING, is_member=False)
@@ -234,7 +234,7 @@ def test_member_with_new_disk_counts_in_quorum_size_but_cannot_confirm(seeded, m
     assert "node-2" not in [node.node_id for node in now.registered]
 
 
-def test_node_with_new_disk_announces_former_membership(settings, network, ticker):
+def test_node_with_new_disk_advertises_that_it_counts_in_quorum_size(settings, network, ticker):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001"]
     two = network.add("node-2")
     two.learn(record("node-1", 40, actor=512, is_member=True))
@@ -249,7 +249,7 @@ def test_node_with_new_disk_announces_former_membership(settings, network, ticke
     assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
-def test_stopping_label_is_announced_and_cleared_on_restart(seeded):
+def test_shutdown_is_announced_to_peers_and_cleared_on_restart(seeded):
     (two,) = seeded("node-2")
 
     joining.announce_stop()

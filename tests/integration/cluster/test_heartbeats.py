@@ -171,7 +171,7 @@ def test_third_node_is_discovered_by_gossip(seeded, ticker, state_of, told):
     assert selectors.quorum_size() == 3
 
 
-def test_own_state_reaches_peer_that_missed_update(seeded, ticker):
+def test_peer_that_lost_this_nodes_record_learns_it_again(seeded, ticker):
     two, three = seeded("node-2", "node-3")
     two.table = type(two.table)([two.own, three.own])
     ticker.run(3)

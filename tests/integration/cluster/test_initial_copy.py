@@ -103,7 +103,7 @@ def test_new_disk_in_large_cluster_waits_for_write_timeout(replaced, ticker, cop
     assert own().state is NodeState.ACTIVE
 
 
-def test_member_unaware_of_new_disk_does_not_count_as_source(replaced, ticker, copied):
+def test_initial_copy_skips_member_unaware_of_the_disk_replacement(replaced, ticker, copied):
     peers = replaced("node-2", "node-3")
     three = peers["node-3"]
     answer = three.on_heartbeat
@@ -117,7 +117,7 @@ def test_member_unaware_of_new_disk_does_not_count_as_source(replaced, ticker, c
     assert own().state is NodeState.ACTIVE
 
 
-def test_new_disk_waits_for_members_known_only_to_peers(replaced, ticker, copied):
+def test_initial_copy_waits_for_members_known_only_to_peers(replaced, ticker, copied):
     peers = replaced("node-2")
     peers["node-2"].members = "node-1,node-2,node-3;;node-1"
 
@@ -126,7 +126,7 @@ def test_new_disk_waits_for_members_known_only_to_peers(replaced, ticker, copied
     assert own().waits_because.startswith("It waits for node-3, which")
 
 
-def test_member_with_new_disk_does_not_count_as_source(replaced, ticker, copied):
+def test_initial_copy_skips_member_whose_disk_was_also_replaced(replaced, ticker, copied):
     peers = replaced("node-2", "node-3")
     peers["node-3"].members = "node-1,node-2,node-3;;node-1,node-3"
 
@@ -149,7 +149,7 @@ def test_removing_lost_member_unblocks_new_disk(replaced, ticker, copied):
     assert copied == [("all", "node-2")]
 
 
-def test_deadlocked_nodes_with_new_disks_can_be_removed(seeded, network):
+def test_member_stuck_in_initial_copy_can_be_removed_by_force(seeded, network):
     seeded("node-2", "node-3")
     labels = {"rs3gw.counted": "yes", "rs3gw.awaits": "1:node-3"}
     waits = record("node-2", 9, lifecycle=Lifecycle.JOINING, actor=768, metadata=labels)
@@ -163,7 +163,7 @@ def test_deadlocked_nodes_with_new_disks_can_be_removed(seeded, network):
     assert selectors.member("node-2") is None
 
 
-def test_new_node_copies_remainder_after_becoming_member(settings, network, ticker, copied):
+def test_new_node_runs_catch_up_copy_after_full_copy(settings, network, ticker, copied):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001", "node-3:9001"]
     peers = [network.add(name) for name in ("node-2", "node-3")]
     network.introduce()
@@ -178,7 +178,7 @@ def test_new_node_copies_remainder_after_becoming_member(settings, network, tick
     assert own().state is NodeState.ACTIVE
 
 
-def test_explicit_rejoin_needs_one_source_fewer(seeded, ticker, copied):
+def test_manual_rejoin_completes_with_one_of_two_peers_down(seeded, ticker, copied):
     peers = seeded("node-2", "node-3")
     peers[1].is_down = True
     copied.clear()

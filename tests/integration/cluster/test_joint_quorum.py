@@ -24,7 +24,7 @@ def three(seeded, ticker):
     return peers
 
 
-def test_initial_membership_commits_once_majority_knows_it(three):
+def test_three_member_cluster_starts_with_quorum_of_two(three):
     assert [needed for _, needed in electorate().sets()] == [2]
 
 

@@ -170,7 +170,7 @@ def test_join_with_id_of_receiving_node_returns_409(settings, active):
     assert member_table.own_row().address == "node-1:9001"
 
 
-def test_node_with_lost_disk_stays_failed_until_incarnation_is_higher(caller, active, state_of):
+def test_failed_node_with_new_disk_rejoins_only_with_higher_incarnation(caller, active, state_of):
     member_table.merge_peer_records([record("node-2", 7, actor=256)])
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     fresh = record("node-2", 1, actor=512, lifecycle=Lifecycle.STARTING)

@@ -89,7 +89,7 @@ def test_reachability_matrix_combines_local_and_peer_views(seeded, ticker, admin
     assert found["one_way"] == [["node-3", "node-1"]]
 
 
-def test_peer_view_is_rewritten_only_when_changed_or_stale(seeded):
+def test_peer_reachability_row_is_rewritten_only_when_changed_or_stale(seeded):
     seeded("node-2")
 
     def stored_after(*view, age_seconds=0):

@@ -45,7 +45,7 @@ def report(peer, status):
     peer.learn(replace(peer.table.get("node-1"), status=status))
 
 
-def test_restored_member_is_confirmed_once_the_original_has_failed(member, ticker, state_of):
+def test_node_restored_from_backup_activates_once_original_has_failed(member, ticker, state_of):
     ticker.gossip()
     assert not confirmation.is_confirmed() and why_not_ready()
     assert member.table.get("node-1").facts.address == "node-1:9001"
@@ -72,7 +72,7 @@ def test_trial_restore_never_displaces_original_node(member, network, ticker):
     assert [node.node_id for node in selectors.peers()] == ["node-2"]
 
 
-def test_unconfirmed_members_cannot_confirm_each_other(member, ticker):
+def test_restored_node_is_not_confirmed_by_an_unconfirmed_peer(member, ticker):
     report(member, Status.FAILED)
     member.refusal = (503, b'{"code": "NodeUnconfirmed"}')
     ticker.gossip()
@@ -82,7 +82,7 @@ def test_unconfirmed_members_cannot_confirm_each_other(member, ticker):
     assert confirmation.is_confirmed()
 
 
-def test_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucket, member, ticker):
+def test_isolated_restored_node_refuses_object_writes_but_not_settings(bucket, member, ticker):
     member.is_down = True
     ticker.gossip()
     assert selectors.read().is_apart
@@ -99,7 +99,7 @@ def test_restored_non_member_needs_manual_confirmation(member, ticker):
 
 
 @pytest.mark.parametrize("is_original_up", [True, False])
-def test_clone_with_a_new_address_is_noticed_by_its_original(
+def test_clone_at_new_address_needs_confirmation_only_if_original_is_up(
     seeded, network, settings, is_original_up
 ):
     seeded("node-2")

@@ -130,7 +130,7 @@ def test_frozen_endpoint_delays_neither_other_peers_nor_other_endpoints(peer):
     assert names.count(f"call-{frozen.name}") == peer_threads.THREADS_MAX + 1
 
 
-def test_timeout_marks_peer_failing_only_for_equal_or_shorter_timeouts(peer):
+def test_short_timeout_does_not_mark_peer_failing_for_longer_timeouts(peer):
     slow = peer(frozen=[COUNT.path])
     with pytest.raises(PeerTimeout):
         call(slow, COUNT, ONE, timeout_seconds=0.05)
@@ -151,7 +151,7 @@ def test_peer_group_fails_over_and_prefers_working_node(peer):
 @pytest.mark.parametrize(
     ("body", "status"), [(b'{"count": 1, "new": 1}', 200), (b"{}", 400), (b"\xff", 400)]
 )
-def test_view_refuses_only_requests_that_lack_the_declared_fields(body, status):
+def test_rpc_handler_rejects_only_requests_missing_declared_fields(body, status):
     handler = serve(COUNT)(lambda caller, request: {"count": request["count"] + 1})
     sender = SimpleNamespace(node_id="node-2", scope="cluster")
 
@@ -161,7 +161,7 @@ def test_view_refuses_only_requests_that_lack_the_declared_fields(body, status):
     assert json.loads(response.content).get("code", "MalformedRequest") == "MalformedRequest"
 
 
-def test_query_is_escaped_and_numbers_are_bounded():
+def test_rpc_query_string_is_escaped_and_its_integers_are_clamped():
     query = query_of(Count)
 
     assert query.encode({"count": 3, "note": "a&b"}) == "count=3&note=a%26b"

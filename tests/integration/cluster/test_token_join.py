@@ -161,7 +161,7 @@ def test_join_fails_when_no_seed_responds(member):
         join_with_token()
 
 
-def test_join_is_retried_while_member_cannot_decide(member):
+def test_join_is_retried_while_member_returns_503(member):
     member.answers = [refusal(503, "NotNow", "No majority.")] * 100 + [grant_response]
 
     assert join_with_token().region == "us-east-1"

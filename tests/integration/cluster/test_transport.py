@@ -87,7 +87,7 @@ def test_request_returns_status_headers_and_body(client, server):
     assert headers["Content-Type"] == "application/json"
 
 
-def test_callback_runs_while_waiting_for_response(client, server):
+def test_on_sent_callback_is_called_once_per_request(client, server):
     seen = []
     client.request("POST", "/echo", body=b"hello", on_sent=lambda: seen.append(True))
     assert seen == [True]

@@ -77,7 +77,7 @@ SCOPES_WITHOUT_BUCKETS = {
 LISTED = {name for names in HOLDERS.values() for name in names} | ELSEWHERE
 
 
-def test_every_field_with_a_bucket_name_is_listed():
+def test_every_model_field_storing_a_bucket_name_is_in_deletion_checklist():
     fields = {
         f"{model.__name__}.{field.name}"
         for model in apps.get_models()
@@ -88,7 +88,7 @@ def test_every_field_with_a_bucket_name_is_listed():
     assert fields == {name for name in LISTED if "." in name}
 
 
-def test_every_register_scope_is_listed():
+def test_every_register_scope_is_classified_for_bucket_deletion():
     scopes = {f"{scope}:" for scope in registers.defined_scopes()}
     assert scopes == {name for name in LISTED if ":" in name} | SCOPES_WITHOUT_BUCKETS
 

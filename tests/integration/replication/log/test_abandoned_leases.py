@@ -22,21 +22,21 @@ def lane(db):
     return Lane.objects.create(destination_kind=DestinationKind.REGION, destination="west", shard=0)
 
 
-def test_first_sweep_frees_lease_of_dead_worker(lane):
+def test_first_lease_cleanup_frees_lease_of_dead_worker(lane):
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
     Lane.objects.update(lease_token="of another process")
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
 
 
-def test_sweep_keeps_lease_of_lane_being_drained(lane):
+def test_lease_cleanup_keeps_lease_of_lane_being_drained(lane):
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is None
 
 
-def test_next_sweep_frees_lease_whose_release_failed(lane, monkeypatch):
+def test_lease_cleanup_frees_lease_whose_release_failed(lane, monkeypatch):
     sweep()
     held = lanes.take_lease(lane.pk, clock.utcnow())
 

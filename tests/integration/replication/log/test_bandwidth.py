@@ -110,7 +110,7 @@ def test_rule_with_invalid_schedule_is_rejected(rule):
         rule(schedule=({"days": ["mon"]},))
 
 
-def test_paused_lane_halts_its_transfers_but_not_job_transfers(lane, monkeypatch):
+def test_pausing_lane_interrupts_its_transfers_but_not_copy_jobs(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
     monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
     with pytest.raises(throttling.TransferInterrupted):

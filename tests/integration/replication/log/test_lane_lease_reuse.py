@@ -110,7 +110,7 @@ def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkey
     assert max(sizes) == 5
 
 
-def test_batch_reserves_room_for_objects_when_rule_filters_by_tag(taker):
+def test_batch_size_is_halved_when_rule_filters_by_tag(taker):
     assert region_routes.region_route("eu").events_max == EVENTS_MAX
     BucketReplicationConfig.objects.update(filter={"tags": {"copy": "yes"}})
     assert 2 * region_routes.region_route("eu").events_max <= EVENTS_MAX

@@ -67,7 +67,7 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     assert link_breakers.permission(KEY) is Permission.WAIT
 
 
-def test_only_one_of_two_processes_gets_the_probe():
+def test_only_one_process_may_probe_an_open_circuit_breaker():
     fail(5)
     move_probe(-1)
     assert link_breakers.permission(KEY) is Permission.PROBE
@@ -78,14 +78,14 @@ def test_only_one_of_two_processes_gets_the_probe():
     assert link_breakers.permission(KEY) is Permission.SEND
 
 
-def test_due_probe_can_be_claimed_only_once():
+def test_circuit_breaker_probe_can_be_claimed_only_once():
     fail(5)
     move_probe(-1)
     assert link_breakers._claim_probe(KEY, clock.now()) is True
     assert link_breakers._claim_probe(KEY, clock.now()) is False
 
 
-def test_message_from_member_wakes_its_lanes_for_probe():
+def test_message_from_unreachable_member_triggers_breaker_probe():
     resting = lane(next_attempt_at=clock.utcnow() + timedelta(minutes=4))
     fail(5)
     link_breakers.on_member_message("node-2")
@@ -95,7 +95,7 @@ def test_message_from_member_wakes_its_lanes_for_probe():
     assert link_breakers.permission(KEY) is Permission.PROBE
 
 
-def test_message_from_member_returning_errors_does_not_advance_probe():
+def test_message_from_member_returning_errors_triggers_no_early_probe():
     fail(5, outcome=Outcome.FAILED)
     before = row().probe_at
     link_breakers.on_member_message("node-2")
@@ -125,7 +125,7 @@ def test_lane_waits_while_breaker_is_open(monkeypatch):
     assert resting.attempts == 0
 
 
-def test_stream_with_nothing_due_still_completes_probe(monkeypatch):
+def test_idle_transfer_stream_still_probes_and_closes_breaker(monkeypatch):
     route = SimpleNamespace(connect=lambda: SimpleNamespace(ping=lambda: None), events_max=10)
     monkeypatch.setattr(large_transfers, "route_of", lambda lane: route)
     resting = lane()
@@ -159,7 +159,7 @@ def test_lost_lease_does_not_count_as_peer_failure():
     assert link_breakers.get(KEY).failures == 0
 
 
-def test_recovered_peer_starts_with_a_tenth_of_the_window():
+def test_recovered_peer_starts_with_a_tenth_of_the_send_window():
     fail(5)
     move_probe(-1)
     assert link_breakers.permission(KEY) is Permission.PROBE

@@ -56,7 +56,7 @@ def test_lane_overview_counts_pending_events_in_few_queries(lanes, django_assert
     assert found["far"].lag_seconds == pytest.approx(97, abs=5)
 
 
-def test_large_backlog_takes_pending_bytes_from_last_sample(lanes):
+def test_size_of_large_backlog_is_read_from_last_link_sample(lanes):
     def far():
         found = selectors.lanes_overview(events_read_max=5)
         return next(status for status in found if status.lane.destination == "far")

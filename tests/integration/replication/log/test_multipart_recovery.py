@@ -98,7 +98,7 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     assert repeat_completion(upload, named)["key"] == "k"
 
 
-def test_completing_with_other_parts_is_not_a_repetition(upload, named):
+def test_multipart_completion_with_different_parts_is_not_a_retry(upload, named):
     complete(upload, named)
     assert repeat_completion(upload, named) is not None
     assert repeat_completion(upload, [(2, named[0][1])]) is None

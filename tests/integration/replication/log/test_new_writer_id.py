@@ -52,7 +52,7 @@ def test_new_writer_id_restarts_sequence_and_continues_log(node):
     assert selectors.frontiers() == {node.actor: 2, actor: 1}
 
 
-def test_node_is_behind_when_peer_has_more_of_its_writes(node):
+def test_data_loss_is_detected_when_peer_has_more_of_this_nodes_writes(node):
     bucket_writes.create_bucket(name="one", owner="root")
 
     assert not writer_ids.has_lost_own_changes({})
@@ -60,7 +60,7 @@ def test_node_is_behind_when_peer_has_more_of_its_writes(node):
     assert writer_ids.has_lost_own_changes({node.actor: 2})
 
 
-def test_node_holding_less_than_it_reported_is_an_old_copy(node, monkeypatch):
+def test_stale_data_is_detected_when_node_has_less_than_it_once_reported(node, monkeypatch):
     AppliedActor.objects.create(actor=512, frontier=4, islands=[])
     peer = NodeInfo(node_id="b", address="b:9001", state="active", last_seen=clock.utcnow())
     answer = {"512": 9}
@@ -100,7 +100,7 @@ def test_highest_applied_sequence_ignores_gaps(node):
     assert selectors.highest_applied() == {512: 9, 768: 2, node.actor: 0}
 
 
-def test_renewal_merges_own_and_received_sequences_of_old_id(node):
+def test_writer_id_renewal_keeps_all_applied_sequences_of_old_id(node):
     bucket_writes.create_bucket(name="one", owner="root")
     AppliedActor.objects.create(actor=node.actor, frontier=0, islands=[[4, 5]])
 
@@ -110,7 +110,7 @@ def test_renewal_merges_own_and_received_sequences_of_old_id(node):
     assert (row.frontier, row.islands) == (1, [[4, 5]])
 
 
-def test_renewal_interrupted_after_commit_is_completed_on_restart(node):
+def test_writer_id_renewal_interrupted_after_commit_completes_on_restart(node):
     identity.propose(identity.Identity(node_id=node.node_id, actor=node.actor + 256))
     with transaction.atomic():
         clock_shards.change_actor(node.actor + 256)
@@ -120,7 +120,7 @@ def test_renewal_interrupted_after_commit_is_completed_on_restart(node):
     assert identity.load().actor == node.actor + 256
 
 
-def test_renewal_interrupted_before_commit_keeps_old_id(node):
+def test_writer_id_renewal_interrupted_before_commit_keeps_old_id(node):
     identity.propose(identity.Identity(node_id=node.node_id, actor=node.actor + 256))
 
     clock_shards.init_clock()
@@ -135,7 +135,7 @@ def test_database_of_another_data_directory_is_still_refused(node):
         clock_shards.init_clock()
 
 
-def test_other_process_sees_new_id_after_membership_refresh(node):
+def test_other_process_sees_new_writer_id_after_membership_refresh(node):
     cluster_selectors.read()
     kept = identity.load()
     identity._write_durably(

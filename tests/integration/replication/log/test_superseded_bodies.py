@@ -66,7 +66,7 @@ def become_another_node():
         model.objects.all().delete()
 
 
-def test_superseded_write_needs_no_body(region, change, records):
+def test_overwritten_put_is_acknowledged_without_its_body(region, change, records):
     first, second = change(region.put, "k", "one"), change(region.put, "k", "two")
     become_another_node()
     assert arrive(first, records) == "need_body"
@@ -75,14 +75,14 @@ def test_superseded_write_needs_no_body(region, change, records):
     assert arrive(first, records) == "duplicate"
 
 
-def test_deleted_write_needs_no_body(region, change, records):
+def test_put_of_since_deleted_object_is_acknowledged_without_its_body(region, change, records):
     written, deleted = change(region.put, "k", "one"), change(region.delete, "k")
     become_another_node()
     assert arrive(deleted, records) == "applied"
     assert arrive(written, records) == "superseded"
 
 
-def test_write_to_deleted_bucket_needs_no_body(region, bucket, change, records):
+def test_put_to_deleted_bucket_is_acknowledged_without_its_body(region, bucket, change, records):
     written, _ = change(region.put, "k", "one"), change(region.delete, "k")
     gone = change(lambda bucket: bucket_writes.delete_bucket(bucket=bucket))
     become_another_node()
@@ -90,7 +90,9 @@ def test_write_to_deleted_bucket_needs_no_body(region, bucket, change, records):
     assert arrive(written, records) == "stale_bucket"
 
 
-def test_concurrent_write_needs_its_body(region, bucket, change, records):
+def test_receiver_requests_body_of_put_concurrent_with_local_version(
+    region, bucket, change, records
+):
     written = change(region.put, "k", "one")
     for model in (ObjectVersion, InlineBody):
         model.objects.all().delete()

@@ -140,7 +140,7 @@ def test_batch_delete_sends_all_deletes_before_waiting(region, bucket):
     assert region.pushed[-1].key == "c" and region.pushed[-1].hlc > ahead.hlc
 
 
-def test_write_respects_concurrent_bucket_changes(region, bucket):
+def test_put_with_stale_bucket_row_sees_versioning_change_and_deletion(region, bucket):
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     assert put(bucket).version_id != "null"
     gone = bucket_writes.create_bucket(name="gone")
@@ -181,7 +181,7 @@ def test_node_still_copying_buckets_refuses_writes(region, bucket, monkeypatch):
         bucket_consistency.preflight(bucket)
 
 
-def test_write_is_restamped_above_newer_version_on_member(region, bucket):
+def test_write_is_retried_with_later_timestamp_if_member_has_newer_version(region, bucket):
     ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_once(write, peer):
@@ -202,7 +202,7 @@ def test_write_is_restamped_above_newer_version_on_member(region, bucket):
     assert list(kinds) == ["put_object", "put_object"]
 
 
-def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
+def test_write_already_seen_and_overwritten_gets_no_later_timestamp(region, bucket):
     ahead = hlc.pack(clock.now_ms() + 5000)
 
     def overtake(write, peer):
@@ -216,7 +216,7 @@ def test_write_already_seen_and_replaced_is_not_restamped(region, bucket):
     assert len(region.pushed) == 2
 
 
-def test_write_is_not_restamped_above_later_local_write(region, bucket):
+def test_write_gets_no_new_timestamp_that_would_beat_later_local_write(region, bucket):
     ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
     def overtake_after_another(write, peer):
@@ -232,7 +232,7 @@ def test_write_is_not_restamped_above_later_local_write(region, bucket):
 
 
 @pytest.mark.parametrize("change", ["delete", "tags", "setting"])
-def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change):
+def test_attribute_and_setting_changes_are_retried_with_later_timestamp(region, bucket, change):
     put(bucket)
     region.pushed.clear()
     ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock())
@@ -254,7 +254,7 @@ def test_attribute_and_setting_changes_are_restamped_too(region, bucket, change)
     assert region.pushed[1].hlc > ahead.hlc
 
 
-def test_write_is_indeterminate_after_restamp_limit(region, bucket):
+def test_write_is_indeterminate_after_too_many_timestamp_retries(region, bucket):
     region.on_push = lambda write, peer: write.record_newer(
         peer, ConcurrentWinner(write.event.hlc + 1, VectorClock())
     )
@@ -345,7 +345,7 @@ def test_unreadable_consistency_setting_falls_back_to_quorum(region, bucket):
     assert bucket_consistency.write_mode(bucket) == ReplicationMode.QUORUM
 
 
-def test_write_also_needs_majority_of_peers_membership_view(region, bucket):
+def test_write_also_needs_majority_of_member_set_reported_by_peer(region, bucket):
     elsewhere = frozenset({"east-2", "east-3", "east-4", "east-5"})
 
     def confirm(write, peer):

@@ -63,7 +63,9 @@ def link_with(**backlog):
 
 
 @pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
-def test_link_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
+def test_sync_status_gives_grace_period_only_to_recent_pending_changes(
+    monkeypatch, age_seconds, is_in_sync
+):
     reports = iter([[link_with(waiting=1, waiting_seconds=age_seconds)], [link_with()]])
     monkeypatch.setattr(canaries, "link_statuses", lambda: next(reports))
     assert [link.truth.is_in_sync for link in canaries.link_statuses_after_grace()] == [is_in_sync]

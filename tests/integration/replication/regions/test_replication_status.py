@@ -146,7 +146,7 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     assert status(entry) is PENDING, "it has not heard of the rule yet"
 
 
-def test_arrival_gossip_about_other_writers_is_ignored(region, photos):
+def test_delivery_progress_gossip_about_other_nodes_writes_is_ignored(region, photos):
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
@@ -156,7 +156,7 @@ def test_arrival_gossip_about_other_writers_is_ignored(region, photos):
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
-def test_another_members_progress_triggers_probe_of_region(region, photos):
+def test_another_members_delivery_to_region_triggers_breaker_probe(region, photos):
     region.add("node-2", MEMBER)
     link = link_breakers.region_key("eu-west-1")
     for _ in range(settings.RS3GW_BREAKER_FAILURES):

@@ -164,7 +164,7 @@ def test_shared_region_and_rule_apply_until_sharing_ends(west):
     assert standings() == {"archive": "name_taken"}
 
 
-def test_name_clash_keeps_local_setting_and_is_reported(west):
+def test_shared_setting_with_clashing_name_is_reported_and_local_one_kept(west):
     save_own()
     bucket_writes.create_bucket(name="logs")
     share(west, "regions", "rules")

@@ -153,7 +153,7 @@ class Peer:
 
 
 @pytest.mark.urls("rs3gw.peer_urls")
-def test_region_can_trace_only_buckets_whose_incarnation_it_knows(region, photos):
+def test_remote_region_needs_bucket_incarnation_id_to_trace_a_key(region, photos):
     entry = region.put(photos, "a")
     hidden = bucket_writes.create_bucket(name="hidden")
     region.put(hidden, "a")
@@ -169,7 +169,7 @@ def test_region_can_trace_only_buckets_whose_incarnation_it_knows(region, photos
 
 
 @pytest.mark.urls("rs3gw.peer_urls")
-def test_member_gets_full_trace(region, photos, settings):
+def test_trace_response_to_member_includes_bodies_and_events(region, photos, settings):
     region.put(photos, "a")
     region.add("node-9", MEMBER)
     member = Peer(conf.cluster_id(), settings.RS3GW_CLUSTER_SECRET)

@@ -196,7 +196,7 @@ def test_comparison_reads_only_entries_near_a_difference(bucket, peer):
     assert peer.items_sent == 3
 
 
-def test_key_differing_in_several_spans_is_counted_once(bucket, peer, monkeypatch):
+def test_key_differing_in_several_index_ranges_is_counted_once(bucket, peer, monkeypatch):
     monkeypatch.setattr(index_comparison, "RANGES_MAX", 1)
     add_rows(3, step=200_000)
     peer.rows = capture()
@@ -281,7 +281,7 @@ def test_comparison_respects_repair_limit(bucket, peer):
     assert (report.keys_differing, report.keys_repaired, report.keys_left) == (5, 2, 3)
 
 
-def test_key_arriving_between_two_passes_counts_as_in_flight(bucket, peer, monkeypatch):
+def test_key_arriving_during_comparison_is_not_a_difference(bucket, peer, monkeypatch):
     lost = list(ObjectVersion.objects.filter(key="k3"))
     ObjectVersion.objects.filter(key="k3").delete()
     arriving = {**vars(clock), "sleep": lambda _: ObjectVersion.objects.bulk_create(lost)}

@@ -117,7 +117,7 @@ def test_operator_can_evict_member_and_invalid_eviction_is_rejected(three):
         eviction.evict_member(three.own.node_id, reason="", author="olga")
 
 
-def test_evicted_or_removed_sender_is_outdated(three):
+def test_only_evicted_or_departed_members_are_reported_as_removed(three):
     assert not member_progress.is_evicted_or_removed("node-3")
     eviction.evict_member("node-3", reason="", author="olga")
     assert member_progress.is_evicted_or_removed("node-3")
@@ -182,7 +182,7 @@ def test_frontier_reports_are_rate_limited(three, monkeypatch):
     assert MemberFrontier.objects.count() == 1
 
 
-def test_gossip_closes_only_gaps_skipped_for_this_node(three):
+def test_gossiped_skips_close_sequence_gaps_only_for_the_addressed_node(three):
     eviction.merge_gossip_section(
         "node-2", gossip_section(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
@@ -368,7 +368,7 @@ def test_quarantined_body_is_kept_until_discarded(three, bucket, member):
     assert unused_bodies.collect(now=later, grace_seconds=0) == 1
 
 
-def test_member_reports_its_state_of_each_queried_version(three, bucket):
+def test_member_reports_what_it_knows_of_evicted_nodes_versions(three, bucket):
     eviction.evict_member("node-2", reason="", author="olga")
     kept = three.put(bucket, "kept")
     gone = three.put(bucket, "gone")

@@ -39,13 +39,13 @@ def recomputed_sums():
     return stored_sums()
 
 
-def test_span_sums_match_known_values():
+def test_index_range_checksums_match_known_values():
     assert sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"}) == {(512, 1): 886338533108723}
     assert consecutive_runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monkeypatch):
+def test_index_checksums_stay_correct_under_writes_during_initial_scan(bucket, seed, monkeypatch):
     monkeypatch.setattr(index_sums, "RECOUNT_ROWS", 3)
     monkeypatch.setattr(index_sums, "FOLD_ROWS", 4)
     rng = random.Random(seed)
@@ -68,7 +68,7 @@ def test_sums_stay_correct_under_writes_during_initial_count(bucket, seed, monke
     assert stored_sums() == recomputed_sums() != set()
 
 
-def test_sums_follow_moved_entries_and_are_deleted_with_bucket(bucket):
+def test_index_checksums_follow_moved_rows_and_are_deleted_with_bucket(bucket):
     before = stored_sums()
     other = bucket_writes.create_bucket(name="other")
     ObjectVersion.objects.update(bucket=other)
@@ -88,7 +88,7 @@ def test_dropped_trigger_is_recreated_on_next_update(bucket):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_sums_stay_correct_with_concurrent_writers_and_workers(bucket, caplog):
+def test_index_checksums_stay_correct_under_concurrent_updates(bucket, caplog):
     def repeat(number):
         try:
             for turn in range(25):

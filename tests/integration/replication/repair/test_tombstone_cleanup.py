@@ -268,7 +268,7 @@ def test_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     assert Bucket.objects.filter(pk=bucket.pk).exists()
 
 
-def test_remote_region_gaps_close_when_sender_has_nothing_pending(region, bucket):
+def test_remote_writers_sequence_gaps_close_once_no_member_awaits_them(region, bucket):
     region.add("node-2", PEER)
     remote = 11 << 8
     AppliedActor.objects.create(

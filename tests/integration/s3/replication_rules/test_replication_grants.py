@@ -161,7 +161,7 @@ def test_account_can_keep_or_disable_but_not_redirect_admin_rule(alice):
     assert not BucketReplicationConfig.objects.get().forwards
 
 
-def test_endpoint_grant_covers_only_new_and_listed_buckets(alice, cloud):
+def test_s3_endpoint_grant_allows_only_new_or_explicitly_granted_buckets(alice, cloud):
     bob = account("bob", "files")
     connect("cloud-again")
     services.grant(account="alice", region="cloud")
@@ -319,7 +319,7 @@ def test_grant_is_removed_with_its_account_or_region(alice, is_by_register):
     assert not registers.read_all([grant_rows.GRANT_SCOPE, grant_rows.CLAIM_SCOPE])
 
 
-def test_rule_and_a_storage_class_never_share_a_bucket(alice):
+def test_replication_rule_and_storage_class_cannot_share_remote_bucket(alice):
     admins_rule("cloud", destination_bucket="copies")
     with pytest.raises(ControlError, match="The rule by-admin copies to copies"):
         classes.create({"name": "COLD", "endpoint": "cloud", "bucket": "copies"}, author="")
@@ -335,7 +335,7 @@ def save_like_an_earlier_release(name="app:copy", region="cloud", destination="c
     put_register(scope="rule", name=name, value=value | {"places_since_ms": now_ms})
 
 
-def test_upgrade_replicates_derived_grants_once_all_members_support_them(alice, monkeypatch):
+def test_grants_derived_from_old_rules_replicate_once_all_members_upgrade(alice, monkeypatch):
     older = ["node-2"]
     monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
     save_like_an_earlier_release()

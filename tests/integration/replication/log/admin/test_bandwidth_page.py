@@ -32,7 +32,7 @@ def test_page_shows_limits_and_their_schedules(console, limit):
     assert "1.0 MiB/s" in page
 
 
-def test_limit_is_lifted_and_restored_on_its_page(console, limit):
+def test_bandwidth_limit_is_suspended_and_restored_in_admin(console, limit):
     assert "lifted for an hour: 1" in act(console, "bandwidthlimit", limit, "lift")
     limit.refresh_from_db()
     assert 3500 < limit.lifted_until.timestamp() - clock.now() <= 3600
@@ -49,7 +49,7 @@ def test_limit_form_creates_limit_or_shows_error(console, region):
     assert BandwidthLimit.objects.get().changed_by == "olga"
 
 
-def test_limit_of_a_rule_is_lifted_on_the_page_of_rules(console, bucket, region):
+def test_rule_bandwidth_limit_is_suspended_from_admin_rule_list(console, bucket, region):
     rule = rule_writes.save_rule(
         name="photos", bucket="photos", region=region, bandwidth_bytes_per_second=2048
     )

@@ -50,7 +50,7 @@ def test_failure_group_is_retried_or_skipped(console, failed):
     }
 
 
-def test_failing_link_groups_its_pending_changes_as_one_failure(console, lane, make_events):
+def test_changes_pending_on_failing_link_are_listed_as_one_failure(console, lane, make_events):
     make_events(4, age_seconds=60)
     Lane.objects.update(attempts=3, last_error="HTTPConnectionPool(host='x'): Max retries")
     [found] = failures()

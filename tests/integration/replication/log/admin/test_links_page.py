@@ -33,7 +33,7 @@ def test_page_shows_blocked_peer_and_reason(console, refused):
     assert "node-2 answered 401" in page
 
 
-def test_circuit_breaker_is_forced_and_released_on_its_page(console, refused):
+def test_admin_overrides_circuit_breaker_and_clears_the_override(console, refused):
     page = act(console, refused, "force_closed", minutes="5").content.decode()
     assert "forced closed for 5 minutes: 1" in page
     refused.refresh_from_db()
@@ -44,7 +44,7 @@ def test_circuit_breaker_is_forced_and_released_on_its_page(console, refused):
     assert "Enter 1 to 10080" in act(console, refused, "force_open", minutes="0").content.decode()
 
 
-def test_links_are_listed_and_forced_by_rest(console, refused):
+def test_rest_lists_peer_links_and_forces_circuit_breaker_open(console, refused):
     found = console.get("/api/cluster/links").json()["links"]
     assert [(link["traffic"], link["state"]) for link in found] == [
         ("control", "closed"),

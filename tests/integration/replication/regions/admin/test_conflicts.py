@@ -108,7 +108,7 @@ def test_conflict_page_shows_differences_and_resolves(console, conflict, bucket)
     assert selectors.find_entry(bucket, "k").headers.metadata == {"colour": "red"}
 
 
-def test_keep_both_applies_to_other_conflicts_under_prefix(console, conflict, bucket):
+def test_keep_both_resolution_can_be_applied_to_conflicts_under_prefix(console, conflict, bucket):
     records = [conflict(key) for key in ("a/1", "a/2", "b/3")]
     path = f"{PAGE}{records[0].pk}/"
     page = console.get(f"{path}change/").content.decode()
@@ -124,7 +124,7 @@ def test_keep_both_applies_to_other_conflicts_under_prefix(console, conflict, bu
     assert ConflictRecord.objects.get(is_standing=True).key == "b/3"
 
 
-def test_texts_are_compared_and_a_decision_undone_by_rest(api, conflict, bucket):
+def test_rest_diffs_conflicting_versions_and_undoes_resolution(api, conflict, bucket):
     path = f"/api/conflicts/{conflict().identity}"
     writes = [write["write"] for write in api.get(path).json()["writes"]]
     told = api.get(f"{path}/difference?write={writes[0]}&other={writes[1]}").json()

@@ -28,7 +28,7 @@ def cloud(region):
     )
 
 
-def test_only_admins_grant_by_rest_and_it_is_audited(api):
+def test_only_admins_can_create_and_revoke_grants_by_rest(api):
     _, token = people.make_token(people.make_person(username="otto", role="operator"))
     operator = Client(headers={"Authorization": f"Token {token}"})
     assert operator.put(PATH, {}, JSON).status_code == 403
@@ -56,7 +56,7 @@ def test_invalid_grant_is_refused_with_its_reason(api, name, buckets, reason):
     assert (answer.status_code, reason in answer.text) == (400, True)
 
 
-def test_configuration_has_grants_and_older_file_format_revokes_none():
+def test_config_file_sets_grants_and_missing_section_revokes_none():
     def apply(document):
         config.apply(config.plan(document, is_pruning=True), secret_of=str, author="olga")
 

@@ -74,7 +74,7 @@ def test_opening_applies_only_while_the_bucket_has_the_same_owner(bucket, region
     assert "now belongs to alice" in selectors.openings()[0].why_not
 
 
-def test_opening_ends_with_the_account_of_its_bucket(bucket, region):
+def test_bucket_opening_does_not_pass_to_recreated_owner_account(bucket, region):
     account = users.create_user(user_id="alice")
     first = bucket_writes.create_bucket(name="files", owner="alice")
     open_to_bob(first)
@@ -105,7 +105,7 @@ def test_bucket_is_not_opened_to_an_invalid_account(bucket, region, account):
         openings.open_bucket(bucket=bucket, region=WEST, account=account, author="")
 
 
-def test_many_refused_batches_write_few_registers(region, monkeypatch):
+def test_repeated_refusals_are_counted_with_few_register_writes(region, monkeypatch):
     for _ in range(120):
         refuse()
     assert refusal_writes() == 3
@@ -116,7 +116,7 @@ def test_many_refused_batches_write_few_registers(region, monkeypatch):
     assert [one.count for one in selectors.refused_changes()] == [121]
 
 
-def test_alternating_accepts_and_refusals_keep_refusal_with_few_writes(region):
+def test_flapping_refusal_stays_listed_with_few_register_writes(region):
     for _ in range(20):
         refuse(count=0)
         refusals.clear(region=WEST, bucket="photos", account="bob")
@@ -137,7 +137,7 @@ def test_refusals_are_capped_and_expire_after_a_week(region, monkeypatch):
     assert Register.objects.filter(scope="refusal").count() == SLOTS
 
 
-def test_accepted_batch_clears_only_not_allowed_refusal_without_extra_queries(
+def test_accepted_batch_clears_permission_refusal_but_not_lock_refusal(
     region, django_assert_num_queries, monkeypatch
 ):
     monkeypatch.setattr(clock, "monotonic", lambda: 1.0)
@@ -152,7 +152,7 @@ def test_accepted_batch_clears_only_not_allowed_refusal_without_extra_queries(
         refusals.clear(region=WEST, bucket="photos", account="bob")
 
 
-def test_older_member_keeps_refusals_local_and_blocks_separate_accounts(api, region, monkeypatch):
+def test_refusal_sharing_and_separate_accounts_need_all_members_upgraded(api, region, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
 
     refuse()
@@ -162,7 +162,7 @@ def test_older_member_keeps_refusals_local_and_blocks_separate_accounts(api, reg
     assert "Upgrade node-2 first" in answer.content.decode()
 
 
-def test_admin_opens_a_refused_bucket_from_the_overview_and_closes_it(console, bucket, region):
+def test_admin_opens_bucket_to_refused_region_and_closes_it_again(console, bucket, region):
     refuse()
     refuse(bucket="other", cause="settings_stay")
     region_page = reverse("admin:replication_replicationregion_change", args=[region.pk])
@@ -201,7 +201,7 @@ def test_rest_opens_lists_and_closes_a_bucket(api, bucket, region):
     assert api.delete("/api/openings/%00/%00/bob/").status_code in (400, 404)
 
 
-def test_operator_dismisses_refusals_but_opens_nothing(client, bucket, region):
+def test_operator_can_dismiss_refusals_but_cannot_open_buckets(client, bucket, region):
     person = get_user_model().objects.create_user("otto", is_staff=True)
     people.set_role(person, "operator")
     api = Client(headers={"Authorization": f"Token {people.make_token(person)[1]}"})
@@ -221,7 +221,7 @@ def test_operator_dismisses_refusals_but_opens_nothing(client, bucket, region):
 
 
 @pytest.mark.parametrize("is_same", [True, False])
-def test_saving_a_region_without_same_accounts_keeps_the_setting(api, console, region, is_same):
+def test_region_update_that_omits_has_same_accounts_keeps_its_value(api, console, region, is_same):
     url, fields = f"/api/regions/{WEST}/", {"name": WEST, "endpoints": ["127.0.0.6:9"]}
     form = reverse("admin:replication_replicationregion_change", args=[region.pk])
     typed = {"endpoints": "127.0.0.7:9", "priority": 1, "is_enabled": "on"}
@@ -237,7 +237,7 @@ def test_saving_a_region_without_same_accounts_keeps_the_setting(api, console, r
     assert has_same_accounts() == is_same
 
 
-def test_configuration_opens_buckets_and_missing_section_closes_none(bucket, region):
+def test_config_file_sets_bucket_openings_and_missing_section_removes_none(bucket, region):
     regions = {WEST: {"endpoints": ["127.0.0.5:9"], "has_same_accounts": False}}
     apply({"regions": regions, "openings": {f"{WEST}/photos": {"accounts": ["bob", "carol"]}}})
     apply({"regions": {WEST: {"endpoints": ["127.0.0.5:9"]}}}, is_pruning=True)

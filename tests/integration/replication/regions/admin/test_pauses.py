@@ -42,7 +42,7 @@ def test_pause_shows_reason_survives_edit_and_expires(console, region, monkeypat
     assert console.post("/api/regions/eu-west-1/pause").json()["pause"]["until"] is None
 
 
-def test_pausing_all_does_not_end_an_earlier_pause(api, region, monkeypatch):
+def test_expiry_of_global_pause_keeps_earlier_region_pause(api, region, monkeypatch):
     region_writes.save_region(name="ap-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40)
     api.post("/api/regions/ap-1/pause")
     api.post("/api/replication/pause", {"until": clock.utcnow() + timedelta(hours=1)})

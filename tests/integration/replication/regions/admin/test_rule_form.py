@@ -27,7 +27,7 @@ def posted(region, **fields):
     }
 
 
-def test_new_rule_is_folded_encrypts_and_shows_no_error(console, bucket, region):
+def test_new_rule_form_starts_collapsed_with_encryption_on_and_no_errors(console, bucket, region):
     page = console.get(f"{RULES}add/")
     preview = console.post(f"{RULES}preview/", {"bucket": ""}, headers={"HX-Request": "true"})
 
@@ -37,7 +37,7 @@ def test_new_rule_is_folded_encrypts_and_shows_no_error(console, bucket, region)
     assert "Choose a bucket" in preview.text
 
 
-def test_empty_name_is_made_from_bucket_and_region(console, bucket, region):
+def test_blank_rule_name_is_generated_from_bucket_and_region(console, bucket, region):
     preview = console.post(f"{RULES}preview/", posted(region), headers={"HX-Request": "true"})
     for _ in range(2):
         console.post(f"{RULES}add/", posted(region))
@@ -47,7 +47,7 @@ def test_empty_name_is_made_from_bucket_and_region(console, bucket, region):
     assert sorted(names) == ["photos-to-eu-west-1", "photos-to-eu-west-1-2"]
 
 
-def test_groups_with_an_error_or_an_unusual_value_are_unfolded(console, bucket, region):
+def test_form_sections_with_errors_or_non_default_values_are_expanded(console, bucket, region):
     refused = console.post(f"{RULES}add/", posted(region, rpo_seconds="soon", priority="7"))
     rule = rule_writes.save_rule(
         name="out", bucket="photos", region=region, encryption=True, delete_markers=False

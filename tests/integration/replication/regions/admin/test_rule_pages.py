@@ -106,7 +106,7 @@ def test_rule_is_previewed_while_editing(console, rule, put_object, bucket):
     assert "the key starts with “logs/”" in page
 
 
-def test_stale_edit_shows_both_versions(console, rule):
+def test_concurrent_rule_edit_shows_both_versions_before_saving(console, rule):
     url = url_of("change", rule.pk)
     seen = console.get(url).context["seen"]
     rule_writes.pause_rule(rule, author="vera")

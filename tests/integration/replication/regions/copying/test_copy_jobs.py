@@ -221,7 +221,7 @@ def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, fi
         assert texts("copies") == {"kept/1": "one"}
 
 
-def test_rule_without_copies_existing_sends_only_new_objects(regions, west, old, finish):
+def test_rule_that_excludes_existing_objects_sends_only_new_ones(regions, west, old, finish):
     rule_writes.save_rule(name="out", bucket="photos", region=west, copies_existing=False)
     put(old, "later")
     assert finish("backfill:out").sent_objects == 1

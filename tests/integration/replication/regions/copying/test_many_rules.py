@@ -55,7 +55,7 @@ def cost_of(action):
     return len(queries), len(loaded)
 
 
-def test_saving_a_rule_costs_the_same_among_many_and_asks_no_region(regions, west):
+def test_saving_a_rule_takes_constant_queries_and_no_remote_requests(regions, west):
     add_rule(west, "first")
     few = cost_of(lambda: add_rule(west, "second"))
     add_rows(west, 100)
@@ -78,7 +78,7 @@ def test_saving_a_rule_costs_the_same_among_many_and_asks_no_region(regions, wes
         lambda: region_routes.region_route(WEST),
     ],
 )
-def test_repeated_work_does_not_grow_with_the_rules(west, settings, action):
+def test_periodic_task_query_count_is_independent_of_rule_count(west, settings, action):
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     put(add_rule(west, "photos"), "k")
     lanes.ensure_lanes()
@@ -100,7 +100,7 @@ def test_new_rule_does_not_parse_the_others_again(west):
     assert "photos" not in rule_index.rules_to(WEST).by_bucket
 
 
-def test_backlog_is_the_same_among_few_and_many_rules(west, monkeypatch):
+def test_per_rule_backlog_is_unaffected_by_unrelated_rules(west, monkeypatch):
     monkeypatch.setattr(rule_backlog, "EVALUATED_EVENTS_MAX", 1)
     only_logs = ReplicationFilter.from_json({"prefix": "logs/"})
     for bucket in (add_rule(west, "plain"), add_rule(west, "filtered", filter=only_logs)):
@@ -127,7 +127,7 @@ def test_new_rule_sends_old_changes_without_rewinding_the_lane(regions, west, mo
         assert (texts("quiet"), texts("busy")) == ({"k": "old"}, {})
 
 
-def test_worker_keeps_its_lease_and_sends_by_a_new_rule(regions, west):
+def test_rule_added_while_lane_is_leased_takes_effect_immediately(regions, west):
     add_rule(west, "first")
     lanes.ensure_lanes()
     leased = drain.LeasedLane(lanes.take_lease(Lane.objects.get().pk, clock.utcnow()))
@@ -140,7 +140,7 @@ def test_worker_keeps_its_lease_and_sends_by_a_new_rule(regions, west):
         assert texts("second") == {"k": "new"}
 
 
-def test_outage_costs_a_few_turns_however_many_jobs_wait(regions, west):
+def test_region_outage_limits_failed_job_attempts_per_scheduler_round(regions, west):
     for number in range(8):
         add_rule(west, f"bucket-{number}")
     regions.is_down = True

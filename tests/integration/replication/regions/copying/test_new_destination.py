@@ -132,7 +132,7 @@ def test_log_replay_fills_new_destination(regions, photos):
     assert there(regions, "second") == [row for row in state("photos") if row[0] == "c"]
 
 
-def test_new_prefix_keeps_the_former_keys_and_can_be_removed(regions, photos, lead_to, finish):
+def test_changing_destination_prefix_keeps_copies_under_old_keys(regions, photos, lead_to, finish):
     transforms = [{"kind": "prefix", "from": "", "to": "new/"}]
     lead_to("first", transforms=transforms)
     assert there(regions, "first") == photos + [(f"new/{row[0]}", *row[1:]) for row in photos]
@@ -166,7 +166,7 @@ def test_recreated_destination_is_refilled(regions, photos, compare):
     assert there(regions, "first") == photos
 
 
-def test_members_get_the_new_bucket_from_the_log(regions, photos, lead_to):
+def test_members_rebuild_new_destination_bucket_from_event_log(regions, photos, lead_to):
     lead_to("second")
     change("a", TAGGING, {"late": "yes"})
     deliver(WEST)
@@ -194,7 +194,7 @@ def batch_of(event):
     )
 
 
-def test_change_from_lagging_member_does_not_remove_former_copy(regions, photos):
+def test_copy_to_new_destination_from_lagging_member_keeps_old_copy(regions, photos):
     with regions.at(WEST):
         second = bucket_writes.create_bucket(name="second")
         [event] = backfill.batch_of([selectors.find_entry(bucket("first"), "b")]).events
@@ -231,7 +231,9 @@ def test_version_reaches_two_buckets_by_direct_and_chained_routes(
     assert there(regions, "direct", SOUTH) == there(regions, "chained", SOUTH) == state("photos")
 
 
-def test_reverse_rule_sends_changes_to_copies_but_not_the_copies(regions, photos, lead_to, finish):
+def test_reverse_rule_sends_back_edits_of_replicas_but_not_the_replicas(
+    regions, photos, lead_to, finish
+):
     lead_to("second")
     dots = set(ObjectVersion.objects.values_list("actor", "seq"))
     with regions.at(WEST):
@@ -245,7 +247,7 @@ def test_reverse_rule_sends_changes_to_copies_but_not_the_copies(regions, photos
     assert there(regions, "first") == photos
 
 
-def test_stand_in_version_from_another_region_is_parked(regions, photos):
+def test_event_with_local_only_placeholder_fields_from_region_is_parked(regions, photos):
     [event] = backfill.batch_of([selectors.find_entry(bucket(), "b")]).events
     for fields in ({PLACED: STAND_IN + 1}, {ORIGINAL: {}}):
         batch = batch_of(replace(event, payload={**event.payload, **fields}))
@@ -281,7 +283,7 @@ def test_existing_objects_are_pending_until_their_job_is_done(photos, finish):
     assert status() == "COMPLETED"
 
 
-def test_region_sees_only_its_own_writes_in_foreign_bucket(
+def test_remote_region_can_query_only_its_own_objects_in_destination_bucket(
     regions, photos, lead_to, compare, monkeypatch
 ):
     monkeypatch.setattr(copy_answers, "ROWS_MAX", 2)
@@ -311,7 +313,7 @@ def test_verify_reports_objects_missing_when_destination_refuses_source(regions,
     assert compare(is_dry_run=True).left >= 1
 
 
-def test_verify_reports_delete_unknown_to_source(regions, photos, compare):
+def test_verify_reports_remote_delete_marker_that_source_has_lost(regions, photos, compare):
     gone = object_writes.delete_object(bucket=bucket(), key="b")
     event = event_log.read_after(0, 0, 500)[-1].event
     ObjectVersion.objects.filter(version_id=gone.version_id).delete()
@@ -365,7 +367,7 @@ def test_policy_of_copy_is_rewritten_for_rules_destination(regions, photos, lead
 
 
 @pytest.mark.parametrize(("prefix", "is_kept"), [("", False), ("other/", True)])
-def test_policy_does_not_open_another_buckets_copies(
+def test_replicated_policy_never_exposes_replicas_of_another_source_bucket(
     regions, photos, lead_to, finish, prefix, is_kept
 ):
     lead_to("first", transforms=[{"kind": "prefix", "from": "", "to": "new/"}])
@@ -381,7 +383,7 @@ def test_policy_does_not_open_another_buckets_copies(
     assert policy_there(regions) == ([allow("first/new/*")] if is_kept else None)
 
 
-def test_copy_named_like_another_own_bucket_gets_no_allow_or_access_list(regions, photos):
+def test_replica_bucket_named_like_other_source_bucket_gets_no_allow_or_acl(regions, photos):
     bucket_writes.create_bucket(name="first")
     denies = allow("photos/*") | {"Effect": "Deny"}
     for name, text in (("policy", policy(allow("photos/*"), denies)), ("acl", "{}")):

@@ -151,7 +151,7 @@ def test_removing_latest_copy_does_not_expose_older_version(regions, old, save, 
     assert there(regions) == {**ALL, "k1": "large text"}
 
 
-def test_kept_copies_survive_log_replay(regions, copied, save):
+def test_replicas_kept_after_narrowing_a_rule_survive_log_replay(regions, copied, save):
     """Finds: an old change mistaken for one that moves its object out of the new filter."""
     put(copied, "k2", "second")
     object_writes.set_attribute(

@@ -165,7 +165,7 @@ def test_write_missed_by_lane_is_reported_and_copied_during_failover(sites):
     assert sites.keys() == {"first", "missed"}
 
 
-def test_write_that_exists_only_in_the_copy_is_missing_at_the_source(sites):
+def test_failover_plan_reports_write_made_only_in_replica_bucket(sites):
     sites.write(WEST, "only-there")
     (row,) = takeover_plan.build_plan(WEST).buckets
     assert (row.missing_changes, "no rule sends them back" in row.notes[-1]) == (1, True)
@@ -238,7 +238,7 @@ def test_later_promotion_wins_when_both_sites_promote_themselves(sites, later):
     assert sites.keys() == {"first", EAST, WEST}
 
 
-def test_earlier_deletes_in_the_copy_do_not_reach_the_originals(sites):
+def test_failover_does_not_propagate_earlier_replica_deletes_to_source(sites):
     with sites.at(WEST):
         object_writes.delete_object(bucket=selectors.get_bucket("copies"), key="first")
     sites.promote(WEST)
@@ -247,7 +247,7 @@ def test_earlier_deletes_in_the_copy_do_not_reach_the_originals(sites):
 
 
 @pytest.mark.parametrize("ends_agreement", [True, False])
-def test_both_sites_accept_writes_after_release_or_end_of_agreement(holding, ends_agreement):
+def test_both_sites_accept_writes_after_failover_is_released_or_unshared(holding, ends_agreement):
     holding.settle()
     if ends_agreement:
         holding.share(EAST, [])
@@ -306,7 +306,7 @@ def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
             operator_steps.promote(EAST, buckets=["deleted"], force=True, author="admin")
 
 
-def test_write_hold_applies_to_recreated_bucket_of_same_owner_only(sites, west):
+def test_failover_write_block_applies_to_bucket_recreated_by_same_owner_only(sites, west):
     bucket = bucket_writes.create_bucket(name="empty", owner="alice")
     rule_writes.save_rule(name="empty", bucket="empty", region=west)
     sites.work(EAST)
@@ -328,7 +328,7 @@ def test_failover_decision_with_wrong_bucket_pair_is_ignored(sites, name_there):
     assert sites.writable() == [EAST, WEST]
 
 
-def test_failover_decisions_require_shared_bucket_and_agreement(sites):
+def test_remote_failover_request_needs_replicated_bucket_and_agreement(sites):
     bucket_writes.create_bucket(name="private")
     valid = Decision(bucket="copies", other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
 
@@ -361,7 +361,7 @@ def test_failover_is_refused_for_bucket_with_no_replicated_data(sites, west):
         sites.promote(WEST, force=True)
 
 
-def test_read_through_is_reversed_and_offered_after_commit(
+def test_failover_reverses_read_through_and_notifies_region_after_commit(
     sites, monkeypatch, django_capture_on_commit_callbacks
 ):
     offered = []
@@ -427,7 +427,7 @@ def test_drill_whose_worker_was_restarted_fails(sites):
     assert "was stopped" in drills.latest()[WEST].problem
 
 
-def test_new_rule_does_not_send_other_buckets_again(sites, west):
+def test_new_rule_does_not_resend_changes_of_other_buckets(sites, west):
     bucket_writes.create_bucket(name="new")
     deliver(WEST)
     rule_writes.save_rule(name="new", bucket="new", region=west)

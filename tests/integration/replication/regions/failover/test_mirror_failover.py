@@ -138,7 +138,7 @@ def test_copy_of_a_deleted_bucket_stays_and_blocks_no_failover(pair):
     assert "deleted" in pair.contents(WEST)
 
 
-def test_failover_with_writes_in_both_regions_moves_only_the_main_region(regions, west):
+def test_active_active_failover_changes_main_region_and_both_stay_writable(regions, west):
     pair = Pair(regions).begin(writes="both")
     pair.promote(WEST)
     pair.finish()
@@ -146,14 +146,14 @@ def test_failover_with_writes_in_both_regions_moves_only_the_main_region(regions
     assert pair.writable(EAST) == pair.writable(WEST) == {"photos"}
 
 
-def test_single_buckets_of_a_mirror_are_neither_promoted_nor_released(pair):
+def test_mirror_refuses_per_bucket_failover_and_release(pair):
     with pytest.raises(ControlError, match="fails over as a whole"):
         pair.promote(WEST, buckets=["photos"])
     with pytest.raises(ControlError, match='"writes": "both"'):
         operator_steps.release(WEST, author="admin")
 
 
-def test_plan_names_absent_buckets_and_settings_outside_the_mirror(pair, west):
+def test_failover_plan_lists_unreplicated_buckets_and_unmirrored_settings(pair, west):
     pair.create(EAST, "tmp-alone")
     bucket = bucket_writes.create_bucket(name="tmp-copied")
     bucket_writes.save_quota(bucket=bucket, quota=Quota(objects=5))
@@ -168,7 +168,7 @@ def test_plan_names_absent_buckets_and_settings_outside_the_mirror(pair, west):
     assert any("needs a login" in note for note in plan.notes)
 
 
-def test_admin_asks_the_other_region_to_take_over(pair, admin_client):
+def test_admin_page_hands_over_main_role_to_standby_region(pair, admin_client):
     page = admin_client.get("/admin/failover/").text
     assert f"Ask {WEST} to take over" in page
     assert '/admin/failover/" rel=' in page
@@ -180,7 +180,7 @@ def test_admin_asks_the_other_region_to_take_over(pair, admin_client):
     assert ("admin", f"POST /admin/failover/{WEST}/hand-over/") in audited
 
 
-def test_second_standby_cannot_take_over_unnoticed(pair):
+def test_promoting_second_standby_needs_force_and_reports_conflict(pair):
     activate_mirror(THIRD, origin=EAST)
     fail_over(THIRD, main=THIRD)
     with pytest.raises(ControlError, match=f"{THIRD} has taken over"):
@@ -195,7 +195,7 @@ def test_second_standby_cannot_take_over_unnoticed(pair):
     assert (mirror_reports.conflicts(), pair.writable(WEST)) == ([], set())
 
 
-def test_exchange_and_plan_cost_the_same_with_more_buckets(pair):
+def test_failover_plan_query_count_is_independent_of_bucket_count(pair):
     def cost():
         with pair.at(WEST), CaptureQueriesContext(connection) as queries:
             takeover_plan.build_plan(EAST)
@@ -210,7 +210,7 @@ def test_exchange_and_plan_cost_the_same_with_more_buckets(pair):
     assert len(SiteReport.objects.get().buckets) == 1
 
 
-def test_comparison_repairs_one_bucket_without_a_request_for_each_of_the_others(pair):
+def test_failover_repairs_differing_bucket_without_querying_equal_buckets(pair):
     for number in range(5):
         pair.create(EAST, f"equal-{number}")
     pair.work(EAST)

@@ -132,7 +132,7 @@ def test_deleted_destination_is_recreated_with_only_new_objects(regions, photos,
     assert texts("photos") == {"a": "old a", "b": "old b", "c": "new"}
 
 
-def test_unsent_object_of_deleted_bucket_needs_no_body(regions, photos):
+def test_pending_put_of_deleted_bucket_is_delivered_without_its_body(regions, photos):
     put(photos, "late", "never sent")
     delete_bucket()
     InlineBody.objects.all().delete()

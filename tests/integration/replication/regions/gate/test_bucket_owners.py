@@ -88,7 +88,7 @@ def test_rule_sends_only_changes_of_its_own_bucket_owner(rule):
     assert (sent()["again"], in_effect()) == ("first", ["first"])
 
 
-def test_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it(regions):
+def test_rule_saved_without_bucket_binds_to_owner_of_next_created_bucket(regions):
     put(create("alice"), "earlier")
     delete()
     save_rule("early")
@@ -98,7 +98,7 @@ def test_rule_made_before_its_bucket_belongs_to_the_first_one_created_after_it(r
     assert sent() == {"first": "early"}
 
 
-def test_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
+def test_rule_skips_objects_of_bucket_renamed_after_name_conflict(regions):
     hidden = create("bob")
     put(hidden, "of-bob")
     earlier = Stamp(hidden.create_actor + 256, 1, hidden.create_hlc - 1)
@@ -111,7 +111,7 @@ def test_rule_does_not_send_the_objects_of_a_bucket_that_lost_its_name(regions):
     assert sent() == {"of-alice": "first"}
 
 
-def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(rule):
+def test_rule_keeps_its_owner_when_edited_after_bucket_changes_owner(rule):
     put(recreate_for("bob"), "of-bob")
     rule_writes.pause_rule(rule, author="ann")
     rule_writes.resume_rule(rule, author="ann")
@@ -122,7 +122,7 @@ def test_editing_pausing_or_restoring_a_rule_does_not_give_it_to_the_next_owner(
     assert sent() == {"of-alice": "first"}
 
 
-def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule):
+def test_new_bucket_owner_cannot_restore_former_owners_rule_revision(rule):
     recreate_for("bob")
     rule_writes.delete_rule(rule=rule)
     new = save_rule("first", destination_bucket="elsewhere")
@@ -130,7 +130,7 @@ def test_next_owners_rule_cannot_go_back_to_a_revision_of_the_former_owner(rule)
         rule_revisions.restore_rule(new, rule_revisions.rule_revisions(new)[-1].name, author="ann")
 
 
-def test_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule):
+def test_legacy_rule_is_assigned_to_the_bucket_owner_of_its_time(rule):
     value = {k: v for k, v in registers.read("rule", "first").items() if not k.startswith("owner")}
     put(recreate_for("bob"), "of-bob")
     put_register(scope="rule", name="old", value=value | {"priority": 9})
@@ -139,7 +139,7 @@ def test_rule_of_an_earlier_release_gets_the_owner_that_its_bucket_had_then(rule
     assert sent() == {"of-alice": "old"}
 
 
-def test_new_account_inherits_neither_rules_nor_log_of_a_deleted_one_of_its_name(regions):
+def test_recreated_account_inherits_no_rules_or_pending_changes(regions):
     account = users.create_user(user_id="alice")
     put(create("alice"), "of-first-alice")
     save_rule("first")
@@ -168,7 +168,7 @@ def test_former_owners_paused_job_does_not_block_next_owners_job(rule):
     assert controls.start(order, "test").state == "running"
 
 
-def test_bandwidth_limit_and_read_through_apply_to_one_owner(rule):
+def test_bandwidth_limit_and_read_through_ignore_other_owners_same_name_bucket(rule):
     bandwidth_limits.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
     allowed_buckets.save_offer(WEST, [NAME, f"{NAME}/alice"])
     for owner, applies in (("bob", False), ("alice", True)):

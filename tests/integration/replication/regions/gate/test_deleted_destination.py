@@ -86,7 +86,7 @@ def test_refill_of_deleted_destination_reaches_its_members(regions, photos, run)
         assert texts("photos") == ALL
 
 
-def test_recreated_destination_gets_same_settings_as_any_own_bucket(regions, photos, run):
+def test_manually_recreated_destination_receives_versioning_and_tags(regions, photos, run):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="photos")
     job = run("verify")

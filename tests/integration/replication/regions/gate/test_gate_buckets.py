@@ -110,7 +110,7 @@ def test_deleted_copy_does_not_return_in_place_of_another_accounts_bucket(region
         assert texts("photos") == {"old": "of bob"}
 
 
-def test_copy_can_use_name_released_by_another_account(regions):
+def test_replica_bucket_can_reuse_name_of_another_accounts_deleted_bucket(regions):
     with regions.at(WEST):
         create("photos", "bob")
     put(create("photos", "alice"), "a")
@@ -122,7 +122,7 @@ def test_copy_can_use_name_released_by_another_account(regions):
         assert (get_bucket("photos").owner, texts("photos")) == ("alice", {"a": "x"})
 
 
-def test_of_two_accounts_in_one_batch_only_the_first_gets_a_free_name(regions, alices):
+def test_first_of_two_accounts_replicating_to_same_new_bucket_owns_it(regions, alices):
     put(alices, "a")
     put(create("films", "carol"), "c")
     copy_to(WEST, "photos", "all")
@@ -233,7 +233,7 @@ def test_opened_bucket_owns_incoming_objects_and_ignores_settings(regions, alice
     assert deliver(WEST) == ["applied"]
 
 
-def test_opened_bucket_accepts_only_versions_and_locks_its_settings_allow(regions, alices):
+def test_opened_bucket_parks_changes_needing_versioning_or_lock_it_lacks(regions, alices):
     with regions.at(WEST):
         inbox = create("inbox", "bob")
         openings.open_bucket(bucket=inbox, region=EAST, account="alice", author="olga")
@@ -271,7 +271,9 @@ def test_bucket_policy_allows_replication_of_named_keys_and_actions(regions, ali
 
 
 @pytest.mark.parametrize(("action", "code"), [("s3:Replicate*", "parked"), ("s3:*", "applied")])
-def test_only_deny_of_replication_actions_blocks_same_account(regions, alices, action, code):
+def test_same_account_replication_is_blocked_only_by_replication_deny(
+    regions, alices, action, code
+):
     with regions.at(WEST):
         create("vault", "alice", policy=policy("Deny", "*", action))
     put(alices, "a")
@@ -279,7 +281,7 @@ def test_only_deny_of_replication_actions_blocks_same_account(regions, alices, a
     assert deliver(WEST)[-1] == code
 
 
-def test_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(regions, alices):
+def test_region_with_separate_accounts_writes_only_replica_or_opened_buckets(regions, alices):
     copy_to(WEST, "photos", "photos")
     deliver(WEST)
     with regions.at(WEST):
@@ -294,7 +296,7 @@ def test_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(r
     assert check_permission("films", "own").is_allowed
 
 
-def test_region_with_other_accounts_may_drill_once_both_share_failover(regions, west):
+def test_drill_with_separate_accounts_needs_failover_shared_by_both_regions(regions, west):
     create("rs3gw-drill-1", "(drill)")
     with regions.at(WEST):
         region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
@@ -304,7 +306,7 @@ def test_region_with_other_accounts_may_drill_once_both_share_failover(regions, 
     assert check_permission("rs3gw-drill-1", "").is_allowed
 
 
-def test_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
+def test_replica_bucket_from_member_does_not_replace_same_name_bucket(regions, alices):
     [(incarnation, record)] = bucket_records({str(alices.incarnation)}).items()
     with regions.at(WEST):
         bobs = create("photos", "bob")

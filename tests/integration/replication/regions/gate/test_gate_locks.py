@@ -202,7 +202,7 @@ def test_arriving_retention_wins_over_the_default(regions, vault):
         assert lock_in("vault") == lock
 
 
-def test_history_keeps_a_version_that_arrives_together_with_its_delete(regions, vault):
+def test_history_retention_keeps_version_replicated_in_batch_with_its_delete(regions, vault):
     with regions.at(WEST):
         bucket_writes.put_bucket_setting(
             bucket=get_bucket("vault"), name="history", value='{"days": 30}'
@@ -231,7 +231,7 @@ def test_resent_version_keeps_its_assigned_retention(regions, west, vault):
         assert lock_in("vault") == given
 
 
-def test_rejected_delete_marker_brings_a_locked_original_back(regions, west, settings, finish):
+def test_rejecting_held_deletes_restores_locked_objects_at_source(regions, west, settings, finish):
     settings.RS3GW_DELETE_GUARD_COUNT, settings.RS3GW_DELETE_GUARD_PERCENT = 1, 0
     bucket_writes.create_bucket(name="photos")
     configure("photos")
@@ -252,7 +252,7 @@ def test_rejected_delete_marker_brings_a_locked_original_back(regions, west, set
     assert lock_in("photos")["until"] == LATER
 
 
-def test_locks_kept_by_new_site_do_not_block_failover(regions, version, finish):
+def test_legal_hold_at_destination_fails_verify_but_not_failover_resync(regions, version, finish):
     with regions.at(WEST):
         hold("vault")
     hold("photos", "OFF")

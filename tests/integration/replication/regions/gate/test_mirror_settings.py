@@ -171,7 +171,7 @@ def test_settings_of_excluded_bucket_stay_in_their_region(regions, bucket, monke
         assert stored().keys() == {"versioning"}
 
 
-def test_settings_travel_back_only_after_a_failover(mirrored):
+def test_standby_bucket_settings_replicate_back_only_after_failover(mirrored):
     fail_over(WEST, main=WEST)
     with mirrored.at(WEST):
         fail_over(EAST, main=WEST)
@@ -214,7 +214,7 @@ def test_settings_travel_back_only_after_a_failover(mirrored):
         ),
     ],
 )
-def test_weaker_setting_waits_for_approval(mirrored, kind, strong, weak):
+def test_less_protective_bucket_setting_needs_approval_at_standby(mirrored, kind, strong, weak):
     strong()
     protective = stored()
     # Both are in one batch.
@@ -227,7 +227,7 @@ def test_weaker_setting_waits_for_approval(mirrored, kind, strong, weak):
         assert (stored(), held_changes.list_changes()) == (expected, [])
 
 
-def test_rejected_change_stays_rejected_after_a_comparison(mirrored, finish):
+def test_setting_change_rejected_at_standby_stays_rejected_after_resync(mirrored, finish):
     keep_history(30)
     keep_history(1)
     deliver(WEST)
@@ -262,7 +262,7 @@ def test_approval_applies_only_to_the_change_that_was_shown(mirrored, admin_clie
         assert history_days() == 1
 
 
-def test_default_retention_stays_in_effect_even_if_the_mirror_is_ended(mirrored):
+def test_standby_keeps_default_retention_after_mirror_ends(mirrored):
     lock(30)
     deliver(WEST)
     for here, there in ((WEST, EAST), (EAST, WEST)):
@@ -297,7 +297,7 @@ def test_lifecycle_runs_only_in_the_main_region(mirrored):
     assert texts("photos") == {}
 
 
-def test_standby_that_takes_writes_does_not_run_lifecycle(regions, bucket):
+def test_writable_standby_does_not_run_lifecycle_rules(regions, bucket):
     start_mirror(regions, writes="both")
     write("lifecycle", EXPIRE)
     put(photos(), "kept")
@@ -309,7 +309,7 @@ def test_standby_that_takes_writes_does_not_run_lifecycle(regions, bucket):
         assert texts("photos").keys() == {"kept"}
 
 
-def test_lifecycle_of_the_other_region_stops_at_the_safety_limit(mirrored):
+def test_inherited_lifecycle_rule_needs_approval_beyond_delete_guard_limit(mirrored):
     put_delete_guard(photos(), {"count": 2, "percent": 0}, author="")
     for number in range(6):
         put(photos(), f"k{number}")
@@ -325,7 +325,7 @@ def test_lifecycle_of_the_other_region_stops_at_the_safety_limit(mirrored):
         assert (texts("photos"), waiting()) == ({}, [])
 
 
-def test_lifecycle_set_for_a_copy_before_the_mirror_does_not_reach_the_original(regions, bucket):
+def test_standbys_pre_mirror_lifecycle_rule_is_held_after_failover(regions, bucket):
     add_rule(WEST)
     put(photos(), "kept")
     deliver(WEST)
@@ -364,7 +364,7 @@ def test_copy_of_deleted_bucket_stays_until_its_removal_is_approved(mirrored):
         assert (find_bucket("photos"), held_changes.list_changes()) == (None, [])
 
 
-def test_bucket_created_again_neither_inherits_settings_nor_expires_old_objects(mirrored):
+def test_recreated_mirrored_bucket_drops_old_settings_but_keeps_old_replicas(mirrored):
     write("quota", '{"quota_bytes": 200}')
     delete_original_but_not_its_object()
     with mirrored.at(WEST):

@@ -248,7 +248,7 @@ def test_changes_beyond_parked_limit_are_pending_until_backfilled(regions, archi
     assert (len(in_west(regions, "archive")), status_of(archive, "a")) == (4, "COMPLETED")
 
 
-def test_delete_refused_by_history_is_not_reported_as_problem(regions, photos):
+def test_delete_refused_by_history_retention_is_not_reported_as_problem(regions, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
     put(find_bucket("photos"), "p")
     send()
@@ -268,7 +268,7 @@ def test_delete_refused_by_history_is_not_reported_as_problem(regions, photos):
         ]
 
 
-def test_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, archive):
+def test_bucket_refusal_is_cleared_by_rule_deletion_but_not_by_outage(regions, archive):
     put(archive, "a")
     send()
     regions.is_down = True
@@ -323,7 +323,9 @@ def pass_archive_to_carol(bucket, west):
 
 
 @pytest.mark.parametrize("cause", ["not_allowed", "locked"])
-def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, west, archive, cause):
+def test_former_bucket_owners_parked_changes_are_not_counted_for_new_owner(
+    regions, west, archive, cause
+):
     put(archive, "a")
     send()
     Delivery.objects.update(cause=cause)
@@ -340,7 +342,7 @@ def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, wes
     assert [one.blocker for one in lag_reports.node_reports(WEST)] == [""]
 
 
-def test_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
+def test_large_backlog_is_attributed_to_rule_of_each_bucket_owner(west, archive, monkeypatch):
     monkeypatch.setattr(rule_backlog, "EVALUATED_EVENTS_MAX", 1)
     lanes.ensure_lanes()
     put(archive, "a")

@@ -213,7 +213,7 @@ def test_released_settings_keep_their_scope():
         assert {SETTINGS[name].scope for name in names.split()} == {scope}
 
 
-def test_standby_gets_every_setting_that_copies_get():
+def test_settings_withheld_from_standby_are_all_region_local():
     own = {name for name, setting in SETTINGS.items() if setting.standby is Standby.OWN}
     assert all(SETTINGS[name].is_local for name in own)
     assert own.isdisjoint({"history", "quota", "lifecycle", "notification"})
@@ -326,7 +326,9 @@ def test_minio_import_sets_every_setting_that_minio_exports(photos):
 
 
 @pytest.mark.parametrize("is_rule_older", [True, False], ids=["log", "job"])
-def test_copy_gets_only_settings_declared_for_copies(regions, west, photos, finish, is_rule_older):
+def test_replica_bucket_receives_all_settings_except_local_ones(
+    regions, west, photos, finish, is_rule_older
+):
     if is_rule_older:
         rule_writes.save_rule(name="out", bucket="photos", region=west)
     set_all()
@@ -341,7 +343,9 @@ def test_copy_gets_only_settings_declared_for_copies(regions, west, photos, fini
         assert stored() == expected
 
 
-def test_existing_destination_keeps_settings_declared_for_copies_only(regions, west, photos):
+def test_preexisting_destination_bucket_gets_only_destination_scoped_settings(
+    regions, west, photos
+):
     with regions.at(WEST):
         bucket_writes.create_bucket(name="archive")
     rule_writes.save_rule(name="out", bucket="photos", region=west, destination_bucket="archive")
@@ -370,7 +374,7 @@ def test_region_ignores_local_settings_that_another_region_sends(regions, photos
         assert stored().keys() == {name for name in names if not SETTINGS[name].is_local}
 
 
-def test_node_setting_is_not_logged_or_compared(photos, monkeypatch):
+def test_node_scoped_setting_is_not_replicated_or_compared(photos, monkeypatch):
     class Handler(JsonSettingHandler):
         defaults = {"count": 0}
 

@@ -194,7 +194,7 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
     assert "another secret" not in said.getvalue()
 
 
-def test_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
+def test_import_ignores_bucket_recreated_by_another_account(origin):
     origin.put("private", b"of the first owner")
     job = start_import(origin)
     for owner, is_served in (("root", True), ("bob", False)):

@@ -24,7 +24,7 @@ from tests.property.regions.sites import SECRET, key_of
 from tests.property.regions.world import policy_document
 
 
-def test_accepted_offer_copies_buckets_and_accounts(regions):
+def test_accepting_mirror_offer_replicates_buckets_and_accounts(regions):
     us, eu = regions
     with us.entered():
         users.create_user(user_id="carol")
@@ -57,7 +57,7 @@ def test_accepted_offer_copies_buckets_and_accounts(regions):
 
 
 @pytest.mark.long
-def test_token_pairs_and_mirrors_with_one_request_on_each_side(new_region):
+def test_invite_token_pairs_regions_and_starts_mirror_in_one_step(new_region):
     us, eu = new_region(US), new_region(EU)
     us.put("photos")
     invitation = us.api("POST", "mirrors/invite", {"writes": "both"})
@@ -71,7 +71,7 @@ def test_token_pairs_and_mirrors_with_one_request_on_each_side(new_region):
     assert eu.rest("POST", "mirrors/join", {"token": invitation["token"]}).status_code == 400
 
 
-def test_wider_terms_need_a_new_accept_and_narrower_ones_do_not(regions):
+def test_widening_a_mirror_needs_acceptance_but_narrowing_does_not(regions):
     us, eu = regions
     for name in ("app", "logs"):
         us.put(name)
@@ -91,7 +91,7 @@ def test_wider_terms_need_a_new_accept_and_narrower_ones_do_not(regions):
     assert (eu.put("app/new"), eu.put("logs/new")) == (200, 503)
 
 
-def test_declined_offer_cannot_be_accepted(regions):
+def test_declined_mirror_offer_cannot_be_accepted(regions):
     us, eu = regions
     us.api("POST", "mirrors/", {"region": EU})
     eu.api("POST", f"mirrors/{US}/decline")
@@ -101,7 +101,7 @@ def test_declined_offer_cannot_be_accepted(regions):
     assert eu.api("GET", "mirrors/")["results"] == []
 
 
-def test_mirror_that_ends_while_cut_off_ends_in_both_regions(regions, network):
+def test_mirror_ended_during_partition_ends_in_both_regions(regions, network):
     us, eu = regions
     for path in ("photos", "photos/a", "logs"):
         us.put(path)
@@ -124,7 +124,7 @@ def test_mirror_that_ends_while_cut_off_ends_in_both_regions(regions, network):
     assert sharing["shares"] == sharing["their_shares"] == ["users"]
 
 
-def test_offer_is_refused_with_the_reason(regions, monkeypatch, settings):
+def test_invalid_mirror_offer_is_refused_with_reason(regions, monkeypatch, settings):
     us, eu = regions
 
     def refusal(**fields):
@@ -152,7 +152,7 @@ def test_offer_is_refused_with_the_reason(regions, monkeypatch, settings):
     assert us.rest("POST", "mirrors/", {"region": EU}, token).status_code == 403
 
 
-def test_offer_lapses_when_the_origin_stops_trusting_the_accounts(regions):
+def test_mirror_offer_is_dropped_when_origin_disables_shared_accounts(regions):
     us, eu = regions
     us.api("POST", "mirrors/", {"region": EU})
     us.api("PATCH", f"regions/{EU}", {"has_same_accounts": False})
@@ -162,7 +162,7 @@ def test_offer_lapses_when_the_origin_stops_trusting_the_accounts(regions):
 
 
 @pytest.mark.long
-def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
+def test_mirror_allows_two_standbys_but_refuses_chaining(regions, new_region):
     (us, eu), ap = regions, new_region(AP)
     pair(us, ap)
     pair(eu, ap)
@@ -179,7 +179,9 @@ def test_origin_has_two_standbys_but_mirrors_form_no_chain(regions, new_region):
 
 
 @pytest.mark.long
-def test_former_standby_mirrors_the_buckets_of_a_lost_origin(regions, new_region, network):
+def test_standby_of_lost_origin_can_mirror_its_buckets_to_a_third_region(
+    regions, new_region, network
+):
     (us, eu), ap = regions, new_region(AP)
     us.put("photos")
     us.put("photos", policy_document("photos", "Public"), {"policy": ""})

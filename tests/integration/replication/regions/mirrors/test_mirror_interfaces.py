@@ -59,7 +59,7 @@ def test_invite_prints_the_command_for_the_other_region(new_region):
         assert [entry.action for entry in entries] == ["accepted the mirror", "ended the mirror"]
 
 
-def test_admin_pages_lead_from_a_token_to_the_progress(new_region):
+def test_mirror_is_offered_accepted_edited_and_ended_in_admin(new_region):
     us, eu = new_region(US), new_region(EU)
     for region in (us, eu):
         region.put("taken")
@@ -82,7 +82,7 @@ def test_admin_pages_lead_from_a_token_to_the_progress(new_region):
     assert "Ended the mirror" in origin.open(f"{EU}/end/", {})
 
 
-def test_configuration_files_offer_and_accept_only_equal_terms(regions):
+def test_config_file_accepts_mirror_offer_only_with_matching_terms(regions):
     us, eu = regions
     offering = {"mirrors": {EU: {"exclude": ["tmp-*"]}}}
     accepting = {"mirrors": {US: {"origin": US, "exclude": ["tmp-*"]}}}
@@ -99,7 +99,7 @@ def test_configuration_files_offer_and_accept_only_equal_terms(regions):
     assert eu.api("GET", "mirrors/")["count"] == 0
 
 
-def test_pruning_leaves_the_rules_and_copies_of_a_mirror(regions):
+def test_config_pruning_keeps_mirror_rules_and_replica_buckets(regions):
     us, eu = regions
     us.put("photos")
     us.put("logs")

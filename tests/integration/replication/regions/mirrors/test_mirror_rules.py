@@ -22,7 +22,7 @@ REPLICATION = (
 )
 
 
-def test_future_bucket_keeps_its_first_write_also_when_made_again(regions):
+def test_mirror_replicates_first_write_of_new_and_recreated_buckets(regions):
     us, eu = regions
     mirror(us, eu)
     name = "n" * 63
@@ -41,7 +41,7 @@ def test_future_bucket_keeps_its_first_write_also_when_made_again(regions):
     assert sorted(rule["owner"] for rule in us.rules().values()) == ["alice", "bob"]
 
 
-def test_rule_cannot_be_deleted_narrowed_or_outranked(regions):
+def test_mirror_rule_cannot_be_deleted_narrowed_or_overridden(regions):
     us, eu = regions
     us.put("photos")
     us.put("photos", VERSIONING, {"versioning": ""})
@@ -65,7 +65,7 @@ def test_rule_cannot_be_deleted_narrowed_or_outranked(regions):
     assert list(us.rules()) == [f"photos@{EU}"]
 
 
-def test_existing_rules_are_taken_in_or_shown(regions):
+def test_mirror_adopts_compatible_rules_and_reports_conflicting_ones(regions):
     us, eu = regions
     rules = {
         "plain": {"delete_markers": False},
@@ -88,7 +88,7 @@ def test_existing_rules_are_taken_in_or_shown(regions):
     assert eu.get("moved/b") == ""
 
 
-def test_taken_name_is_shown_and_not_displaced(regions):
+def test_mirror_reports_bucket_name_clash_and_keeps_standbys_bucket(regions):
     us, eu = regions
     for name, account in (("theirs", "bob"), ("unrelated", "alice"), ("fed", "alice")):
         eu.put(name, account=account)
@@ -113,7 +113,7 @@ def test_taken_name_is_shown_and_not_displaced(regions):
 
 
 @pytest.mark.long
-def test_both_regions_send_new_buckets_but_not_the_standbys_earlier_ones(regions):
+def test_active_active_mirror_excludes_standbys_preexisting_buckets(regions):
     us, eu = regions
     us.put("photos")
     eu.put("private")
@@ -146,7 +146,7 @@ def test_new_main_region_mirrors_its_buckets_back(regions):
     assert (us.get("photos/a"), us.get("later/a")) == ("", "")
 
 
-def test_rules_are_made_in_batches_and_idle_node_reads_no_buckets(
+def test_mirror_rules_are_created_in_batches_and_idle_check_is_cheap(
     regions, django_assert_max_num_queries
 ):
     us, eu = regions
@@ -163,7 +163,7 @@ def test_rules_are_made_in_batches_and_idle_node_reads_no_buckets(
 
 
 @pytest.mark.long
-def test_earlier_rule_into_another_accounts_bucket_stays_outside_the_mirror(regions):
+def test_mirror_does_not_adopt_rule_into_another_accounts_bucket(regions):
     us, eu = regions
     eu.put("shared", account="bob")
     eu.api("PUT", f"openings/{US}/shared/alice/")

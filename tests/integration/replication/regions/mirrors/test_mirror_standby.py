@@ -17,7 +17,7 @@ def history_days(region):
     return region.api("GET", "buckets/photos/history/")["days"]
 
 
-def test_rule_that_is_taken_in_brings_the_earlier_settings_to_each_standby(regions, new_region):
+def test_mirror_sends_existing_bucket_settings_to_every_standby(regions, new_region):
     us, eu = regions
     ap = new_region(AP)
     pair(us, ap)

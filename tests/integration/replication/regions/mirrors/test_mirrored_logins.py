@@ -97,7 +97,7 @@ def exchange(*regions):
     work(*regions)
 
 
-def test_existing_people_arrive_and_taken_names_are_shown(mirrored):
+def test_mirror_replicates_existing_logins_and_reports_name_clashes(mirrored):
     us, eu = mirrored
     with us.entered():
         _, admin_token = services.make_token(person("admin"))
@@ -123,7 +123,7 @@ def test_existing_people_arrive_and_taken_names_are_shown(mirrored):
             assert targets.get("own").endpoint.endswith(region.region)
 
 
-def test_main_region_cannot_change_the_standbys_own_people_or_targets(mirrored):
+def test_main_region_cannot_change_standbys_local_logins_or_webhooks(mirrored):
     us, eu = mirrored
     with eu.entered():
         make("olga")
@@ -144,7 +144,7 @@ def test_main_region_cannot_change_the_standbys_own_people_or_targets(mirrored):
         assert not person("olga").api_tokens.exists()
 
 
-def test_shared_admin_cannot_remove_the_standbys_own_people(mirrored):
+def test_mirrored_admin_cannot_remove_standbys_local_logins(mirrored):
     us, eu = mirrored
     assert eu.rest("DELETE", "people/admin/", token=us.veras_token).status_code == 403
     helper = {"username": "helper", "role": "admin", "password": "a long enough one"}
@@ -160,7 +160,7 @@ def test_shared_admin_cannot_remove_the_standbys_own_people(mirrored):
             services.remove_person(person("admin"))
 
 
-def test_blocks_and_removals_arrive_but_spare_the_last_admin(mirrored):
+def test_login_deactivation_and_removal_replicate_but_spare_last_admin(mirrored):
     us, eu = mirrored
     with us.entered():
         services.change_person(make("blocked"), is_active=False)
@@ -179,7 +179,7 @@ def test_blocks_and_removals_arrive_but_spare_the_last_admin(mirrored):
         assert person("sam") is None and logs_in("vera", "first")
 
 
-def test_used_codes_do_not_work_in_the_other_region(mirrored):
+def test_used_totp_and_recovery_codes_are_rejected_in_both_regions(mirrored):
     us, eu = mirrored
     step = list(totp.yield_hotp_counters_from_time())[1]
     code = totp.format_hotp_value(totp.hotp_value(TOTP_SECRET, step))
@@ -197,7 +197,7 @@ def test_used_codes_do_not_work_in_the_other_region(mirrored):
         assert accepts_code(third)
 
 
-def test_changes_after_a_fail_over_reach_origin_and_third_region(mirrored, new_region):
+def test_login_changes_after_failover_reach_origin_and_third_region(mirrored, new_region):
     (us, eu), ap = mirrored, new_region(AP)
     pair(us, ap)
     mirror(us, ap)
@@ -232,7 +232,7 @@ def test_changes_after_a_fail_over_reach_origin_and_third_region(mirrored, new_r
         targets.get("hook")
 
 
-def test_sending_again_repairs_lost_changes_in_both_directions(mirrored):
+def test_resend_repairs_lost_account_changes_in_both_directions(mirrored):
     us, eu = mirrored
     with us.entered():
         users.create_user(user_id="gone")
@@ -259,7 +259,7 @@ def test_sending_again_repairs_lost_changes_in_both_directions(mirrored):
         assert users.get_user("alice").display_name == "Changed" and not users.find_user("gone")
 
 
-def test_malformed_values_are_refused(mirrored):
+def test_malformed_mirrored_logins_tokens_and_targets_are_rejected(mirrored):
     with mirrored[0].entered():
         vera, own = registers.read("person", "vera"), registers.read("notification_target", "own")
         for admit, value in (
@@ -274,7 +274,7 @@ def test_malformed_values_are_refused(mirrored):
                 admit("new", value)
 
 
-def test_people_are_not_shared_while_a_member_is_older(regions, monkeypatch):
+def test_sharing_logins_is_refused_until_all_members_are_upgraded(regions, monkeypatch):
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
     with regions[0].entered(), pytest.raises(ControlError, match="Upgrade node-2"):
         share_agreements.share_with_region(ReplicationRegion.objects.get(), ["people"])

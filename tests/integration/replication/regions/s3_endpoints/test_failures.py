@@ -63,7 +63,7 @@ def test_unreachable_region_receives_changes_after_recovery(far, server):
     assert far.read("k") == b"x"
 
 
-def test_key_sent_without_quorum_is_rechecked(far, monkeypatch):
+def test_key_sent_to_endpoint_without_quorum_is_later_checked_and_resent(far, monkeypatch):
     claimed = quorum_reads.lock_key
 
     @contextlib.contextmanager

@@ -217,7 +217,7 @@ def test_scrub_command_runs_immediately_and_reports(region, put):
     assert "is running: 0 of 0 files read" in out.getvalue()
 
 
-def test_node_confirms_only_bodies_it_will_retain(region, put, bucket):
+def test_body_inventory_does_not_confirm_missing_or_soon_deleted_bodies(region, put, bucket):
     (kept, data, _), (going, _, _) = put("kept"), put("going")
     gone, _, _ = put("gone")
     unnamed, _, _ = put("unnamed")

@@ -154,7 +154,7 @@ def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, setting
     assert blobs.file_path(sha256).read_bytes() == data
 
 
-def test_drop_mark_is_set_before_holders_confirm(region, put, monkeypatch):
+def test_replica_is_marked_for_removal_before_final_check_with_holders(region, put, monkeypatch):
     place_bodies(monkeypatch, others=["node-2", "node-3"])
     two, three = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
