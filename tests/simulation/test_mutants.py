@@ -139,7 +139,7 @@ def survived(rules, workload, check=checkers.check_all):
     return True
 
 
-def test_one_value_per_key_diverges_by_wall_clock_and_converges_by_hybrid_clock():
+def test_last_write_wins_diverges_with_wall_clock_but_not_hybrid_clock():
     wall = Rules(tick=wall_clock, observe=wall_clock_observed, join=register_rule)
     hybrid = Rules(join=register_rule)
     assert not survived(wall, workloads.objects, checkers.all_nodes_hold_the_same)
@@ -147,7 +147,7 @@ def test_one_value_per_key_diverges_by_wall_clock_and_converges_by_hybrid_clock(
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_mutated_replication_rule_is_caught(name):
+def test_simulator_detects_faulty_replication_logic(name):
     assert not survived(*MUTANTS[name])
 
 
@@ -157,5 +157,5 @@ def reversed_join(current, incoming):
 
 
 @pytest.mark.parametrize("rules", [Rules(join=reversed_join), Rules(context=key_context)])
-def test_equivalent_rule_passes(rules):
+def test_simulator_accepts_equivalent_replication_logic(rules):
     assert survived(rules, workloads.objects)

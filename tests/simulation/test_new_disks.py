@@ -78,7 +78,7 @@ def test_confirmed_writes_survive_new_disks_one_at_a_time(seed):
     aftermath.check_all(region)
 
 
-def test_schedules_cover_disk_replacement_scenarios():
+def test_random_simulations_cover_disk_replacement_scenarios():
     happened = Counter()
     for seed in range(20):
         happened.update(run_schedule(seed).happened.keys())
@@ -108,7 +108,7 @@ MUTANTS = {
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_mutated_initial_copy_rule_is_caught(name):
+def test_simulator_detects_faulty_initial_copy_logic(name):
     with pytest.raises(AssertionError, match="lack"):
         for seed in range(MUTANT_SCHEDULES):
             run_schedule(seed, MUTANTS[name])

@@ -29,7 +29,7 @@ def test_acknowledged_quorum_write_survives_the_loss_of_any_minority(seed):
     checkers.check_all(world)
 
 
-def test_counting_too_few_acks_is_caught():
+def test_simulator_detects_quorum_with_too_few_acks():
     def one_is_enough(mode, members):
         return 1
 

@@ -36,7 +36,7 @@ def blocks():
 
 
 @pytest.mark.parametrize("block", blocks(), ids=lambda block: f"{block[0]}-{block[-1]}")
-def test_deletes_stay_deleted_and_nothing_grows(block):
+def test_deletes_stay_deleted_and_metadata_stays_bounded(block):
     for seed in block:
         region = run_schedule(seed)
         try:
@@ -45,7 +45,7 @@ def test_deletes_stay_deleted_and_nothing_grows(block):
             raise AssertionError(f"make simulate SEED={seed}: {error}") from error
 
 
-def test_schedules_cover_tombstone_scenarios():
+def test_random_simulations_cover_tombstone_scenarios():
     happened = Counter()
     for seed in range(20):
         happened.update(run_schedule(seed).happened.keys())
@@ -127,10 +127,10 @@ def survived(rules, workload=forgetting):
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_mutated_cleanup_rule_is_caught(name):
+def test_random_simulation_detects_faulty_tombstone_cleanup(name):
     assert not survived(MUTANTS[name])
 
 
 @pytest.mark.parametrize("name", MUTANTS_OF_TALES)
-def test_mutated_cleanup_rule_is_caught_by_scripted_scenario(name):
+def test_scripted_simulation_detects_faulty_tombstone_cleanup(name):
     assert not survived(*MUTANTS_OF_TALES[name])

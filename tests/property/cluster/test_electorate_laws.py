@@ -26,7 +26,9 @@ def test_quorums_overlap_across_membership_change(before, after, one, two, three
 
 @settings(max_examples=300)
 @given(NODES, NODES, NODES, NODES)
-def test_change_commits_only_when_every_old_majority_knows_it(before, after, knowing, acks):
+def test_membership_change_commits_only_if_known_in_every_old_majority(
+    before, after, knowing, acks
+):
     joint = Electorate(after, before)
     if is_change_acknowledged(joint, knowing) and Electorate(before).is_reached(acks):
         assert knowing & acks

@@ -21,7 +21,7 @@ def make():
 
 
 @given(st.lists(st.booleans(), max_size=80))
-def test_without_local_pauses_verdict_depends_only_on_silence(heard_at_tick):
+def test_failure_detector_without_pauses_depends_only_on_silence_duration(heard_at_tick):
     detector, last = make(), 0.0
     for tick, is_heard in enumerate(heard_at_tick, start=1):
         now = tick * TICK

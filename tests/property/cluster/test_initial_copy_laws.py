@@ -13,7 +13,7 @@ NAMES = "abcdefg"
 
 @settings(max_examples=200)
 @given(st.integers(2, 7), st.data())
-def test_copy_sources_cover_every_confirmed_write(size, data):
+def test_initial_copy_sources_hold_every_quorum_confirmed_write(size, data):
     members = frozenset(NAMES[:size])
     copied = data.draw(st.frozensets(st.sampled_from(sorted(members - {"a"}))))
     missing = pending_sources("a", [members], copied)
@@ -37,17 +37,17 @@ def test_membership_change_needs_sources_from_old_and_new_sets():
     assert pending_sources("a", [after, before], {"b", "c", "d"}) is None
 
 
-def test_single_node_awaits_no_sources():
+def test_single_node_needs_no_initial_copy_sources():
     assert pending_sources("a", [frozenset("a")], ()) is None
     assert pending_sources("a", [], ()) is None
 
 
 @given(st.integers(1, 9), st.lists(st.sampled_from(NAMES), min_size=1, unique=True))
-def test_awaited_nodes_round_trip_through_label(count, nodes):
+def test_pending_copy_sources_round_trip_through_node_label(count, nodes):
     waits = PendingSources(count, tuple(nodes))
     assert pending_sources_from_label(waits.to_label()) == waits
 
 
-def test_malformed_awaited_label_parses_as_none():
+def test_malformed_pending_sources_label_parses_as_none():
     for text in ("", "1:", "x:a", ":a", "a,b"):
         assert pending_sources_from_label(text) is None

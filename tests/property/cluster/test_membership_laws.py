@@ -29,17 +29,17 @@ tables = st.lists(records, max_size=6).map(Membership)
 
 
 @given(tables, tables)
-def test_merge_is_commutative(one, two):
+def test_membership_merge_is_commutative(one, two):
     assert one.merge(two) == two.merge(one)
 
 
 @given(tables, tables, tables)
-def test_merge_is_associative(one, two, three):
+def test_membership_merge_is_associative(one, two, three):
     assert one.merge(two).merge(three) == one.merge(two.merge(three))
 
 
 @given(tables, tables)
-def test_merge_is_idempotent_and_keeps_all_nodes(one, two):
+def test_membership_merge_is_idempotent_and_keeps_all_nodes(one, two):
     both = one.merge(two)
 
     assert one.merge(one) == one
@@ -48,7 +48,7 @@ def test_merge_is_idempotent_and_keeps_all_nodes(one, two):
 
 
 @given(records, records)
-def test_merge_keeps_greater_record(one, two):
+def test_member_record_merge_keeps_record_with_higher_precedence(one, two):
     two = type(two)(
         node_id=one.node_id, incarnation=two.incarnation, status=two.status, facts=two.facts
     )
@@ -59,7 +59,7 @@ def test_merge_keeps_greater_record(one, two):
 
 
 @given(st.lists(records, max_size=12), st.randoms())
-def test_merge_is_independent_of_arrival_order(news, rng):
+def test_membership_merge_is_independent_of_arrival_order(news, rng):
     table = Membership(news)
     rng.shuffle(news)
 
@@ -72,7 +72,7 @@ def test_member_table_round_trips_through_json(table):
 
 
 @given(records, records)
-def test_refutation_beats_the_rumour(own, rumour):
+def test_nodes_own_record_overrides_gossiped_rumour_about_it(own, rumour):
     rumour = record(own.node_id, rumour.incarnation, status=rumour.status)
     refutation = refute(own, rumour)
 
@@ -95,7 +95,7 @@ def test_one_gossip_exchange_makes_digests_equal(ours, theirs):
 
 
 @given(st.integers(0, 2**32))
-def test_equal_digests_mean_equal_shared_facts(seed):
+def test_membership_digests_match_exactly_when_gossiped_fields_match(seed):
     rng = random.Random(seed)
     pool = [record(n, i, version=v) for n in "ab" for i in (1, 2) for v in ("1", "2")]
     one, two = (Membership(rng.sample(pool, 3)) for _ in range(2))

@@ -25,7 +25,7 @@ def placement(members, factor):
 
 @settings(max_examples=20, deadline=None)
 @given(sizes, factors)
-def test_adding_member_moves_only_its_share(size, factor):
+def test_adding_member_moves_shards_only_to_that_member(size, factor):
     before = placement(cluster(size), factor)
     after = placement([*cluster(size), Member("new")], factor)
 
@@ -37,7 +37,7 @@ def test_adding_member_moves_only_its_share(size, factor):
 
 @settings(max_examples=20, deadline=None)
 @given(sizes, factors, st.data())
-def test_removing_member_moves_only_its_share(size, factor, data):
+def test_removing_member_moves_only_shards_it_held(size, factor, data):
     members = cluster(size)
     gone = data.draw(st.sampled_from(members))
     before = placement(members, factor)
@@ -50,7 +50,7 @@ def test_removing_member_moves_only_its_share(size, factor, data):
 
 @settings(max_examples=20, deadline=None)
 @given(sizes, factors)
-def test_equal_weights_give_even_distribution(size, factor):
+def test_equal_weights_distribute_shards_evenly(size, factor):
     held = Counter(node for nodes in placement(cluster(size), factor).values() for node in nodes)
     fair = len(SHARD_NAMES) * factor / size
 
@@ -61,7 +61,7 @@ def test_equal_weights_give_even_distribution(size, factor):
 
 @settings(max_examples=10, deadline=None)
 @given(st.integers(2, 4))
-def test_share_is_proportional_to_weight(weight):
+def test_shard_count_is_proportional_to_member_weight(weight):
     members = [Member("big", float(weight)), *cluster(4, prefix="small")]
     held = Counter(node for nodes in placement(members, 1).values() for node in nodes)
     small = sum(held[f"small-{number}"] for number in range(4)) / 4

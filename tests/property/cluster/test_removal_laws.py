@@ -17,7 +17,7 @@ sets = st.lists(removals, max_size=6).map(Removals)
 
 
 @given(sets, sets, sets)
-def test_merge_is_commutative_associative_and_idempotent(one, two, three):
+def test_node_removal_merge_is_commutative_associative_and_idempotent(one, two, three):
     assert one.merge(two) == two.merge(one)
     assert one.merge(two).merge(three) == one.merge(two.merge(three))
     assert one.merge(one) == one

@@ -77,7 +77,7 @@ def test_members_accept_each_others_signatures_throughout_rotation(talks):
         assert [s.name for s in member.secrets if s.is_accepted(now_ms + GRACE_MS)] == ["new"]
 
 
-def test_member_without_secret_label_blocks_rotation():
+def test_secret_rotation_waits_for_member_that_reports_no_secrets():
     known = (OLD, NEW)
     assert advance_rotation(known, [SecretUsage("new", "old"), SecretUsage()], 10) == known
     assert signing_secret(advance_rotation(known, [SecretUsage("new", "old")], 10)) == replace(
@@ -85,6 +85,6 @@ def test_member_without_secret_label_blocks_rotation():
     )
 
 
-def test_malformed_secret_label_parses_as_empty():
+def test_malformed_secret_usage_label_parses_as_empty():
     assert SecretUsage.from_label(SecretUsage("b", "a").to_label()) == SecretUsage("b", "a")
     assert SecretUsage.from_label("b") == SecretUsage.from_label("") == SecretUsage()

@@ -88,13 +88,13 @@ KNOWN = {
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_known_sequence_keeps_the_invariants(new_world, name):
+def test_scripted_two_region_scenarios_preserve_invariants(new_world, name):
     with new_world() as world:
         for step in KNOWN[name]:
             world.take(*step)
 
 
-def test_new_copy_gets_its_settings_although_its_name_was_deleted(new_world):
+def test_recreated_replica_bucket_receives_versioning_setting(new_world):
     with new_world() as world:
         for step in (*AFTER_DELETED_COPY, ("save_rule", APP, "app", "", "keep")):
             world.take(*step)
@@ -125,7 +125,7 @@ def _seeds():
 
 @pytest.mark.long
 @pytest.mark.timeout(900 + 60 * len(_seeds()))
-def test_random_sequences_keep_the_invariants(new_world):
+def test_random_two_region_operations_preserve_invariants(new_world):
     met = Counter()
     for seed in _seeds():
         steps, message = [], ""

@@ -43,7 +43,7 @@ def knowledge(draw, index=0):
 
 
 @given(knowledge(), knowledge(), knowledge())
-def test_incarnation_merge_is_commutative_associative_and_idempotent(a, b, c):
+def test_bucket_incarnation_merge_is_commutative_associative_and_idempotent(a, b, c):
     assert merge_lives(a, b) == merge_lives(b, a)
     assert merge_lives(merge_lives(a, b), c) == merge_lives(a, merge_lives(b, c))
     assert merge_lives(a, a) == a
@@ -63,7 +63,7 @@ def test_served_buckets_do_not_depend_on_arrival_order(lives, showing, rng):
 
 
 @given(lives_of_a_name, showing_sets)
-def test_each_incarnation_belongs_to_one_bucket_and_live_ones_are_served(lives, showing):
+def test_each_incarnation_maps_to_one_bucket_that_is_visible_if_not_deleted(lives, showing):
     found = group_into_families(lives, showing)
     created = [life for life in lives if life.created]
     named = [incarnation for family in found for incarnation in family.incarnations]
@@ -80,7 +80,7 @@ def test_each_incarnation_belongs_to_one_bucket_and_live_ones_are_served(lives, 
 
 
 @given(lives_of_a_name, showing_sets)
-def test_each_served_name_has_exactly_one_bucket(lives, showing):
+def test_visible_buckets_have_unique_names(lives, showing):
     served = [f for f in group_into_families(lives, showing) if f.standing != FamilyState.DELETED]
     names = [family.name for family in served]
     assert len(names) == len(set(names))
@@ -108,7 +108,7 @@ def test_bucket_delete_hides_only_versions_it_had_seen(siblings, seen):
 
 
 @given(st.lists(contexts, max_size=4), contexts)
-def test_delete_context_requires_all_contents_applied_without_gaps(contents, frontiers):
+def test_bucket_delete_requires_gapless_history_of_its_objects(contents, frontiers):
     complete = {1: 0, 2: 0, 3: 0, **frontiers}
     seen = delete_context(contents, complete)
     everything = VectorClock()
@@ -120,11 +120,11 @@ def test_delete_context_requires_all_contents_applied_without_gaps(contents, fro
         assert seen is None
 
 
-def test_delete_context_trusts_writers_of_other_regions():
+def test_bucket_delete_skips_gap_check_for_writers_of_other_regions():
     assert delete_context([VectorClock({9: 4})], {1: 0}) == VectorClock({9: 4})
 
 
-def test_bucket_delete_is_refused_while_covered_write_is_in_flight():
+def test_bucket_delete_is_refused_until_overwritten_write_has_arrived():
     tombstone = Sibling(Stamp(2, 1, 20), VectorClock({1: 2}), is_tombstone=True)
     assert delete_context([tombstone.history()], {1: 1, 2: 1}) is None
     assert delete_context([tombstone.history()], {1: 2, 2: 1}) == VectorClock({1: 2, 2: 1})
@@ -136,21 +136,21 @@ def test_version_of_old_incarnation_does_not_conflict_with_new_one():
     assert visible([old, new], VectorClock({1: 2})) == new
 
 
-def test_earlier_owner_keeps_the_name():
+def test_first_creator_wins_bucket_name_conflict():
     anna, bob = group_into_families([created_incarnation(1), created_incarnation(0)], ())
     assert (bob.name, bob.owner, bob.standing) == ("photos", "bob", FamilyState.LIVE)
     assert anna.name == conflict_name("photos", "2222")
     assert (anna.owner, anna.standing) == ("anna", FamilyState.RENAMED)
 
 
-def test_conflict_loser_stays_renamed_when_name_is_reused():
+def test_loser_of_bucket_name_conflict_stays_renamed_when_name_is_reused():
     first, loser = deleted(created_incarnation(0), 15, VectorClock()), created_incarnation(1)
     anna, bob = group_into_families([first, loser, created_incarnation(2)], ())
     assert (bob.name, bob.standing) == ("photos", FamilyState.LIVE)
     assert anna.standing == FamilyState.RENAMED
 
 
-def test_name_released_earlier_is_free_for_next_owner():
+def test_deleted_buckets_name_can_be_reused_by_another_owner():
     gone = deleted(created_incarnation(0), 5, VectorClock())
     anna, bob = group_into_families([gone, created_incarnation(1)], ())
     assert (anna.name, anna.standing) == ("photos", FamilyState.LIVE)
@@ -158,7 +158,7 @@ def test_name_released_earlier_is_free_for_next_owner():
 
 
 @given(lives_of_a_name, showing_sets)
-def test_copies_change_nothing_for_the_buckets_of_another_owner(lives, showing):
+def test_replica_bucket_never_takes_name_from_another_owners_bucket(lives, showing):
     def served(found):
         return {f.owner for f in found if f.name == "photos" and f.standing != "deleted"}
 

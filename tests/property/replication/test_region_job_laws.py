@@ -24,7 +24,7 @@ def test_all_nodes_choose_the_same_live_worker(job, alive, last):
 
 
 @given(NAMES, NODES)
-def test_job_moves_only_when_its_node_is_gone(job, alive):
+def test_job_is_not_reassigned_when_another_node_fails(job, alive):
     chosen = assigned_node(job, alive, "")
     for other in alive - {chosen}:
         assert assigned_node(job, alive - {other}, "") == chosen

@@ -37,7 +37,7 @@ def test_siblings_are_the_writes_no_other_write_has_seen(writes):
 
 
 @given(histories())
-def test_join_is_idempotent(writes):
+def test_merging_known_sibling_again_is_a_duplicate(writes):
     state = joined(writes)
     for sibling in state:
         again = join(state, sibling)
@@ -45,7 +45,7 @@ def test_join_is_idempotent(writes):
 
 
 @given(histories())
-def test_context_covers_every_write(writes):
+def test_merged_vector_clock_covers_every_write(writes):
     context = key_context(joined(writes))
     assert all(context.covers(w.stamp.actor, w.stamp.seq) for w in writes)
 

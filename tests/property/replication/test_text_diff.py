@@ -69,7 +69,7 @@ def test_key_for_losing_version_keeps_folder_and_extension():
     ),
     st.data(),
 )
-def test_rule_derived_from_a_choice_reproduces_it(values, data):
+def test_resolver_rule_derived_from_manual_choice_picks_same_version(values, data):
     chosen = data.draw(st.integers(0, len(values) - 1))
     rule = rule_that_picks(chosen, values)
     if rule:

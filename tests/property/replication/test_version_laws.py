@@ -39,7 +39,7 @@ def test_latest_version_does_not_depend_on_the_order(siblings, rng):
 
 
 @given(SIBLINGS)
-def test_deleted_version_is_latest_only_where_all_are_deleted(siblings):
+def test_tombstone_is_latest_only_if_all_versions_are_deleted(siblings):
     best = latest(siblings)
     versions = {s.version_id for s in siblings}
     winners = [winner(s for s in siblings if s.version_id == v) for v in versions]
@@ -53,7 +53,7 @@ def test_deleted_version_is_latest_only_where_all_are_deleted(siblings):
 
 
 @given(SIBLINGS)
-def test_with_one_version_the_latest_is_its_winner(siblings):
+def test_latest_of_unversioned_key_is_its_winning_sibling(siblings):
     plain = [s for s in siblings if s.version_id == "null"]
     assert latest(plain) == winner(plain)
 

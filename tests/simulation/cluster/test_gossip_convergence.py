@@ -69,7 +69,7 @@ def budget(size, factor=1.0):
 
 @pytest.mark.parametrize("size", [3, 8, 32, 100])
 @pytest.mark.parametrize("seed", range(3))
-def test_join_spreads_in_logarithmic_rounds(size, seed):
+def test_gossip_spreads_new_member_in_logarithmic_rounds(size, seed):
     world = World(size, seed=seed)
     world.join("new", "node-1")
 

@@ -67,7 +67,7 @@ def test_new_node_is_not_active_without_a_member_to_copy_from(away):
 
 
 @pytest.mark.parametrize("lifecycle", [Lifecycle.ACTIVE, Lifecycle.LEAVING, Lifecycle.LEFT])
-def test_other_lifecycle_states_need_no_step(lifecycle):
+def test_active_leaving_or_departed_node_has_no_startup_step(lifecycle):
     assert next_step(situation(lifecycle)) is StartupStep.NOTHING
 
 

@@ -48,7 +48,7 @@ def test_single_node_chooses_no_peers():
     assert choose_peers([], [], random.Random(1)) == ()
 
 
-def test_equal_tables_exchange_only_digest():
+def test_gossip_between_equal_member_tables_sends_only_digest():
     table = Membership([record("a"), record("b")])
 
     reply = build_reply("b", table, build_request("a", table, {}))
@@ -100,7 +100,7 @@ def test_messages_round_trip_through_json():
         {"incarnation": "1"},
     ],
 )
-def test_malformed_message_is_refused(data):
+def test_malformed_gossip_message_is_rejected(data):
     with pytest.raises(MalformedMessage):
         message_from_json(data)
 

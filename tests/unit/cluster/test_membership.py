@@ -17,7 +17,7 @@ from cluster.core.node import Lifecycle
 from tests.unit.cluster.nodes import record
 
 
-def test_higher_incarnation_wins_regardless_of_status():
+def test_member_record_with_higher_incarnation_wins_regardless_of_status():
     rumour = record("b", 3, status=Status.LEFT)
     word = record("b", 4)
 
@@ -25,7 +25,7 @@ def test_higher_incarnation_wins_regardless_of_status():
     assert merge_records(word, rumour) is word
 
 
-def test_worse_status_wins_at_equal_incarnation():
+def test_member_record_with_worse_status_wins_at_equal_incarnation():
     said = [record("b", 3, status=status) for status in Status]
 
     assert merge_records(said[0], said[1]).status is Status.SUSPECT
@@ -117,12 +117,12 @@ def test_fields_of_later_versions_are_ignored():
         {"version": "v" * 256},
     ],
 )
-def test_malformed_record_is_refused(change):
+def test_malformed_member_record_is_rejected(change):
     with pytest.raises(MalformedMessage):
         record_from_json({**record("a").to_json(), **change})
 
 
 @pytest.mark.parametrize("data", [None, {}, "text", [None], [1] * (RECORDS_MAX + 1)])
-def test_malformed_table_is_refused(data):
+def test_malformed_member_table_is_rejected(data):
     with pytest.raises(MalformedMessage):
         records_from_json(data)

@@ -11,7 +11,7 @@ def test_node_states_match_specification():
 
 
 @pytest.mark.parametrize("lifecycle", [s for s in Lifecycle if s != Lifecycle.LEFT])
-def test_failed_overrides_every_state(lifecycle):
+def test_failed_liveness_overrides_node_lifecycle_state(lifecycle):
     assert combined_state(lifecycle, Liveness.FAILED) is NodeState.FAILED
     assert combined_state(lifecycle, Liveness.SUSPECT).value == lifecycle.value
     assert combined_state(lifecycle, Liveness.ALIVE).value == lifecycle.value

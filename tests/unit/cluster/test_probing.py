@@ -37,6 +37,6 @@ def test_hold_down_starts_at_failure_limit_and_doubles():
     assert hold(30, limit=0) is None
 
 
-def test_old_failures_expire():
+def test_failures_outside_flap_window_cause_no_hold_down():
     failures = [NOW - FLAP_WINDOW, NOW - FLAP_WINDOW - timedelta(hours=1), NOW]
     assert flap_penalty_end(failures, NOW, limit=2) is None

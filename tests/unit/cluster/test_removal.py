@@ -16,7 +16,7 @@ def test_removal_applies_only_to_its_writer_id():
     assert removed.find("node-1", 512) is None
 
 
-def test_before_the_first_removal_the_epoch_is_zero():
+def test_membership_epoch_is_zero_before_first_node_removal():
     assert Removals().epoch == 0
     assert Removals([GONE]).epoch == 3
 
@@ -40,5 +40,5 @@ def test_malformed_removal_is_refused(data):
         removals_from_json(data)
 
 
-def test_field_of_a_later_version_is_ignored():
+def test_unknown_field_in_removal_record_is_ignored():
     assert removals_from_json([{**GONE.to_json(), "why": "gone"}]) == Removals([GONE])

@@ -17,7 +17,7 @@ US = ReplicationRegion(id="us-east-1", endpoint="https://rs3gw-us-east.example.c
 EU = ReplicationRegion(id="eu-west-1", endpoint="https://rs3gw-eu-west.example.com", priority=2)
 
 
-def test_eight_kinds_of_events_have_their_fields():
+def test_event_constructors_build_all_eight_event_types():
     made = [
         ReplicationEvent.put_object(
             bucket="test",

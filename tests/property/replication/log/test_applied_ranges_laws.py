@@ -31,7 +31,7 @@ def test_frontier_ends_before_the_first_gap(seqs):
 
 
 @given(numbers)
-def test_add_reports_each_number_as_new_only_once(seqs):
+def test_applied_ranges_report_each_sequence_number_as_new_once(seqs):
     ranges, added = AppliedRanges(), []
     for seq in seqs:
         ranges, is_new = ranges.add(seq)
@@ -56,12 +56,12 @@ def test_ranges_beyond_frontier_are_sorted_and_never_adjacent(seqs):
 
 
 @given(numbers, numbers)
-def test_add_all_equals_repeated_add(before, seqs):
+def test_applied_ranges_add_all_equals_repeated_add(before, seqs):
     assert filled(before).add_all(seqs) == filled([*before, *seqs])
 
 
 @given(spans, numbers)
-def test_adding_a_span_equals_adding_each_number(added, seqs):
+def test_applied_ranges_add_through_equals_adding_each_number(added, seqs):
     ranges, plain = filled(seqs), set(seqs)
     for low, more in added:
         ranges = ranges.add_through(low, low + more)

@@ -27,7 +27,7 @@ def test_without_a_policy_no_write_is_delayed_or_refused(backlog):
 
 
 @given(backlogs, policies)
-def test_below_the_hard_limits_nothing_is_slowed(backlog, policy):
+def test_backpressure_applies_only_above_hard_backlog_limits(backlog, policy):
     limits = BackpressureLimits(policy=policy)
     pressure = decide_backpressure(backlog, limits)
     is_over = backlog.age_seconds > 600 or backlog.events > 100_000

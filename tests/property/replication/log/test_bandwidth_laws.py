@@ -24,7 +24,7 @@ def full():
 
 
 @given(takes)
-def test_no_interval_exceeds_burst_plus_rate(steps):
+def test_token_bucket_never_exceeds_burst_plus_rate(steps):
     bucket, now, sent = full(), 0.0, []
     for size_bytes, pause_seconds in steps:
         now += pause_seconds
@@ -41,7 +41,7 @@ def test_no_interval_exceeds_burst_plus_rate(steps):
 
 
 @given(takes)
-def test_busy_sender_is_not_slower_than_the_rate(steps):
+def test_token_bucket_lets_busy_sender_reach_full_rate(steps):
     bucket, now, total = full(), 0.0, 0
     for size_bytes, _ in steps:
         bucket, wait_seconds = bucket.take(size_bytes, now=now)
@@ -51,7 +51,7 @@ def test_busy_sender_is_not_slower_than_the_rate(steps):
 
 
 @given(takes, st.floats(0, 5))
-def test_clock_stepping_back_adds_no_tokens(steps, back_seconds):
+def test_token_bucket_gains_no_tokens_when_clock_steps_back(steps, back_seconds):
     bucket = full()
     for size_bytes, pause_seconds in steps:
         bucket, _ = bucket.take(size_bytes, now=bucket.updated_at + pause_seconds)
@@ -60,7 +60,7 @@ def test_clock_stepping_back_adds_no_tokens(steps, back_seconds):
 
 
 @pytest.mark.parametrize("size_bytes", [-1, CAPACITY_BYTES + 1])
-def test_more_than_the_burst_is_refused(size_bytes):
+def test_token_bucket_rejects_request_larger_than_burst(size_bytes):
     with pytest.raises(ValueError, match="at once"):
         full().take(size_bytes, now=0.0)
 
@@ -82,7 +82,7 @@ def test_current_rate_is_the_mean_over_the_window(steps):
 
 
 @given(records)
-def test_peak_is_at_least_every_record_and_never_falls(steps):
+def test_peak_bandwidth_covers_every_sample_and_never_decreases(steps):
     tracker, now, peak = BandwidthTracker(), 0.0, 0.0
     for size_bytes, pause_seconds in steps:
         now += pause_seconds

@@ -80,7 +80,7 @@ def test_other_senders_wait_during_probe(history):
 
 
 @given(st.integers(1, 12))
-def test_each_failed_probe_waits_longer_up_to_the_cap(probes):
+def test_breaker_probe_backoff_doubles_up_to_the_cap(probes):
     breaker, now, waits = opened(), 1000.0, []
     for seed in range(probes):
         now = breaker.probe_at
@@ -122,7 +122,7 @@ def test_fatal_outcome_opens_breaker_immediately():
 
 
 @given(histories, st.floats(0.0, 100.0))
-def test_message_from_destination_advances_probe_but_never_closes_breaker(history, later):
+def test_inbound_message_may_hasten_probe_but_never_closes_breaker(history, later):
     breaker, now = after(history)
     now += later
     heard = after_inbound_message(breaker, now=now, limits=LIMITS)

@@ -108,7 +108,7 @@ def test_backoff_is_positive_and_capped(attempt, seed):
 
 
 @given(st.lists(st.integers(0, 40), max_size=20))
-def test_transfers_cover_all_events_within_the_size_limit(sizes):
+def test_events_are_split_into_transfers_within_size_limit(sizes):
     rest = list(sizes)
     while rest:
         count = plan_transfer(rest, inline_max_bytes=16, total_max_bytes=50)

@@ -182,7 +182,7 @@ values = st.lists(
 
 
 @given(values, st.sets(st.integers(0, 4)))
-def test_purging_siblings_does_not_change_visible_version(siblings, settled):
+def test_purging_obsolete_siblings_does_not_change_visible_version(siblings, settled):
     going = collectable_siblings(siblings, lambda s: siblings.index(s) in settled)
     before = winner(siblings)
     after = winner([s for s in siblings if s not in going])
@@ -192,7 +192,7 @@ def test_purging_siblings_does_not_change_visible_version(siblings, settled):
 
 
 @given(st.lists(frontiers, min_size=1, max_size=4))
-def test_stable_changes_are_applied_on_every_member(known):
+def test_stable_frontier_never_exceeds_any_members_frontier(known):
     own, *others = [MemberProgress(writers=frozenset(), frontiers=f, settled={}) for f in known]
     found = common_progress(own, {str(number): told for number, told in enumerate(others)})
     for actor, seq in found.stable.items():
@@ -200,7 +200,7 @@ def test_stable_changes_are_applied_on_every_member(known):
 
 
 @given(frontiers, frontiers)
-def test_nothing_is_stable_until_every_member_reports(own, other):
+def test_stable_frontier_is_empty_until_every_member_reports(own, other):
     heard = MemberProgress(writers=frozenset(), frontiers=other, settled={})
     found = common_progress(MemberProgress(frontiers=own), {"a": heard, "b": None})
     assert found.silent == ("b",)
@@ -219,21 +219,21 @@ def test_two_partitions_never_evict_each_other(registered, data):
 
 
 @given(st.sets(st.integers(1, 30)))
-def test_ranges_contain_exactly_their_numbers_and_are_never_adjacent(numbers):
+def test_sequence_numbers_compress_to_exact_non_adjacent_ranges(numbers):
     found = ranges_of(numbers)
     assert {n for low, high in found for n in range(low, high + 1)} == numbers
     assert all(high + 1 < low for (_, high), (low, _) in zip(found, found[1:], strict=False))
 
 
 @given(st.integers(0, 9), st.integers(0, 9))
-def test_unset_limits_are_never_exceeded(limit, waiting):
+def test_backlog_limit_of_zero_means_unlimited(limit, waiting):
     beyond = exceeded_limit(
         BacklogLimits(events=limit), events=waiting, size_bytes=10**15, age_seconds=10**9
     )
     assert bool(beyond) == (0 < limit < waiting)
 
 
-def test_writer_owned_by_no_member_is_remote():
+def test_writer_id_of_no_local_member_is_classified_as_remote():
     ours = MemberProgress(writers=frozenset({1}), settled={1: 5, 9: 2})
     theirs = MemberProgress(writers=frozenset({2}), settled={2: 5})
     assert remote_writers([ours, theirs]) == {9}

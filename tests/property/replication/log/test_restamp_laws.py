@@ -34,7 +34,7 @@ changes = st.builds(
 
 @settings(max_examples=300)
 @given(states(), changes)
-def test_no_newer_version_is_reported_exactly_when_change_is_visible(state, change):
+def test_concurrent_winner_is_none_exactly_when_change_is_latest(state, change):
     arrived = join(state, change).siblings
     is_seen = latest(arrived) == change
     assert (concurrent_winner(arrived, change) is None) == is_seen
@@ -42,7 +42,7 @@ def test_no_newer_version_is_reported_exactly_when_change_is_visible(state, chan
 
 @settings(max_examples=300)
 @given(states(), states(), changes)
-def test_change_restamped_above_all_reports_is_visible_everywhere(here, there, change):
+def test_change_retried_with_later_timestamp_wins_on_every_member(here, there, change):
     reports = [concurrent_winner(join(s, change).siblings, change) for s in (here, there)]
     found = [report for report in reports if report is not None]
     hlc = max([change.stamp.hlc, *(report.hlc for report in found)]) + 1
@@ -57,7 +57,7 @@ def test_change_restamped_above_all_reports_is_visible_everywhere(here, there, c
 
 
 @given(states(), changes)
-def test_causal_overwrite_is_not_reported_as_newer(state, change):
+def test_causal_overwrite_is_not_a_concurrent_winner(state, change):
     arrived = join(state, change).siblings
     over = Sibling(Stamp(1, 100, 0), key_context(arrived))
     assert concurrent_winner(join(arrived, over).siblings, change) is None

@@ -28,21 +28,21 @@ def played(moves, window=None):
 
 
 @given(steps, st.integers(1, 1000))
-def test_window_stays_between_floor_and_full_size(moves, whole):
+def test_send_window_stays_between_minimum_and_maximum(moves, whole):
     window, _ = played(moves)
     assert LIMITS.floor_share <= window.share <= 1.0
     assert 1 <= window.of(whole) <= whole
 
 
 @given(steps)
-def test_busy_response_halves_window(moves):
+def test_busy_response_halves_send_window(moves):
     window, now = played(moves)
     halved = after_busy(window, now=now, limits=LIMITS)
     assert halved.share == max(LIMITS.floor_share, window.share / 2)
 
 
 @given(steps)
-def test_fast_batches_open_window_in_bounded_time(moves):
+def test_fast_batches_restore_full_send_window_in_bounded_time(moves):
     window, _ = played(moves)
     count = int(1 / LIMITS.step_share) + 1
     now = window.moved_at
@@ -54,20 +54,20 @@ def test_fast_batches_open_window_in_bounded_time(moves):
 
 
 @given(steps, st.floats(0, 1.9))
-def test_window_grows_at_most_once_per_interval(moves, gap):
+def test_send_window_grows_at_most_once_per_interval(moves, gap):
     window, now = played([*moves, (LIMITS.interval_seconds, "quick")])
     again = after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
     assert again.share == window.share or window.moved_at != now
 
 
 @given(steps)
-def test_slow_batches_do_not_widen_window(moves):
+def test_slow_batches_do_not_grow_send_window(moves):
     window, now = played(moves)
     later = now + LIMITS.interval_seconds * 2
     slow = after_batch(window, took_seconds=LIMITS.slow_seconds + 0.1, now=later, limits=LIMITS)
     assert slow.share == window.share
 
 
-def test_recovered_destination_starts_with_a_tenth_of_the_window():
+def test_recovered_destination_starts_with_a_tenth_of_the_send_window():
     window = recovery_window(now=5.0, limits=LIMITS)
     assert (window.of(500), Window().of(500)) == (50, 500)

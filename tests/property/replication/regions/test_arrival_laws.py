@@ -27,7 +27,7 @@ def progresses(draw):
 
 
 @given(progresses(), st.integers(1, 25), st.integers(0, 20))
-def test_change_is_completed_only_if_delivered_under_current_rule(made, seq, since_ms):
+def test_status_is_completed_only_if_delivered_under_current_rule(made, seq, since_ms):
     """Finds a range that is read as its ends, and a report that is older than the rule."""
     word, delivered, failed = made
     found = word.status_of(seq, rule_since_ms=since_ms)

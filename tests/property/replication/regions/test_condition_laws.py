@@ -70,7 +70,7 @@ lines = st.one_of(
 
 @settings(deadline=None)
 @given(nested, st.lists(facts, min_size=1, max_size=8))
-def test_filter_keeps_its_meaning_as_condition_list(value, objects):
+def test_filter_converted_to_conditions_and_back_matches_same_objects(value, objects):
     chosen = ReplicationFilter.from_json(value)
     listed = conditions_of(chosen)
     describe_filter(chosen)
@@ -83,7 +83,7 @@ def test_filter_keeps_its_meaning_as_condition_list(value, objects):
 
 @settings(deadline=None)
 @given(st.lists(lines, max_size=4), st.booleans(), st.lists(facts, min_size=1, max_size=8))
-def test_condition_list_matches_all_or_any(items, is_any, objects):
+def test_condition_list_combines_conditions_with_and_or_or(items, is_any, objects):
     chosen = filter_of(Conditions(tuple(items), is_any=is_any))
     for one in objects:
         plain = [filter_of(Conditions((Condition(i.subject, i.text),))) for i in items]

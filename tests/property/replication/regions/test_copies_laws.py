@@ -48,7 +48,7 @@ EVENTS = st.builds(
 
 
 @given(SETS, SETS, SETS, WRITTEN)
-def test_each_missing_item_appears_in_exactly_one_difference(named, lacking, others, written):
+def test_each_version_missing_at_destination_is_reported_once(named, lacking, others, written):
     known = {(item.key, item.version_id) for item in named}
     answer = ComparisonResponse(lacking=lacking, others=tuple(others))
     found = find_differences(named, answer, known=known, written=written)
@@ -57,7 +57,7 @@ def test_each_missing_item_appears_in_exactly_one_difference(named, lacking, oth
 
 
 @given(SETS, SETS, WRITTEN)
-def test_only_items_once_written_here_and_now_unknown_count_as_deleted(named, others, written):
+def test_remote_only_version_counts_as_deleted_only_if_written_locally(named, others, written):
     known = {(item.key, item.version_id) for item in named}
     found = find_differences(
         named, ComparisonResponse(others=tuple(others)), known=known, written=written
@@ -74,7 +74,7 @@ def test_only_items_once_written_here_and_now_unknown_count_as_deleted(named, ot
 
 
 @given(SETS, SETS)
-def test_sums_are_equal_for_equal_sets(one, other):
+def test_comparison_checksums_match_exactly_for_equal_version_sets(one, other):
     assert (checksum_of(one) == checksum_of(sorted(other, reverse=True))) == (one == other)
 
 

@@ -39,7 +39,7 @@ def test_deletes_per_window_never_exceed_limit(limits, bursts, objects):
 
 
 @given(LIMITS, BURSTS, st.integers(0, 2000))
-def test_hold_blocks_all_deletes_until_decided(limits, bursts, objects):
+def test_delete_guard_hold_blocks_all_deletes_until_decided(limits, bursts, objects):
     was_held = False
     for _, watch, _, passes in play(limits, bursts, objects):
         assert watch.is_held == (was_held or not passes)
@@ -56,7 +56,9 @@ def test_deletes_within_count_limit_are_never_held(limits, count, objects):
 
 
 @given(LIMITS, st.integers(1, 10**6), st.booleans())
-def test_release_admits_further_deletes_and_rejection_resets_count(limits, count, is_released):
+def test_delete_guard_release_admits_more_deletes_and_rejection_resets_count(
+    limits, count, is_released
+):
     held = DeleteCounter(began_at=1.0, deletes=3, is_held=True)
     after = apply_decision(held, limits, now=50.0, is_released=is_released)
     assert (after.is_held, after.deletes) == (False, 0)

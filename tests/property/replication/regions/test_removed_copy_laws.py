@@ -47,7 +47,7 @@ def test_removals_and_restores_converge_in_any_order(story, rng: random.Random):
 
 
 @given(stories())
-def test_removal_and_restore_preserve_stamps_and_context(story):
+def test_removing_and_restoring_replica_preserves_timestamps_and_vector_clock(story):
     writes, told = story
     assert {s.stamp for s in joined(told)} == {s.stamp for s in joined(writes)}
     assert key_context(joined(told)) == key_context(joined(writes))
@@ -67,7 +67,7 @@ def test_removed_copy_does_not_hide_concurrent_writes(story):
 
 
 @given(stories())
-def test_later_restore_brings_back_same_version(story):
+def test_restoring_removed_replica_yields_the_original_version(story):
     writes, told = story
     for sibling in joined(told):
         if sibling.is_removed:
@@ -78,7 +78,7 @@ def test_later_restore_brings_back_same_version(story):
 
 
 @given(st.integers(0, 2**58), st.booleans())
-def test_placement_decision_round_trips_through_its_number(hlc, is_here):
+def test_replica_removal_state_round_trips_through_integer_encoding(hlc, is_here):
     number = encode_placing(hlc, is_here=is_here)
     assert (decided_hlc(number), is_removed(number)) == (hlc, not is_here)
     assert number < 2**63

@@ -60,7 +60,7 @@ def event(kind=EventKind.PUT_OBJECT, key="a/x", **fields):
 
 
 @given(st.uuids(), bucket_names, bucket_names)
-def test_incarnation_mapping_between_regions_is_reversible(life, here, there):
+def test_bucket_incarnation_id_mapping_between_regions_is_reversible(life, here, there):
     """Finds: a mapping that is not its own inverse, so that each exchange makes a new bucket."""
     out, back = BucketMapping(HERE, here, THERE, there), BucketMapping(THERE, there, HERE, here)
     moved = out.incarnation(str(life))
@@ -110,7 +110,7 @@ def test_transforms_preserve_identity_time_and_context(kind):
         assert getattr(sent, name) == getattr(given_event, name)
 
 
-def test_headers_metadata_tags_and_class_are_changed_in_order():
+def test_rule_transforms_rewrite_headers_metadata_tags_and_storage_class():
     steps = (
         {"kind": "headers", "set": {"cache_control": "no-store"}, "remove": ["content_type"]},
         {"kind": "metadata", "set": {"b": "2"}, "remove": ["a*"]},
@@ -154,7 +154,7 @@ def test_tag_change_before_rule_edit_removes_no_copy():
 
 
 @given(st.lists(rules, max_size=3, unique_by=lambda rule: rule.name), rules, keys)
-def test_edited_rule_abandons_only_objects_that_no_rule_matches(ranked, former, key):
+def test_rule_edit_orphans_only_replicas_that_no_rule_matches(ranked, former, key):
     sent = event(key=key)
     found = choose_former_rule([former], ranked, sent, own_region=HERE)
     is_meant = any(rule.filter.accepts(object_properties(sent)) for rule in ranked)

@@ -32,7 +32,7 @@ shown = st.none() | st.builds(DestinationState, identity=states, is_known=st.boo
 
 
 @given(states, shown)
-def test_outdated_copy_is_up_to_date_after_one_step(wanted, found):
+def test_outdated_endpoint_replica_is_fixed_by_one_copy_or_delete(wanted, found):
     if is_out_of_date(wanted, found):
         assert next_step(wanted, found) in {Step.COPY, Step.DELETE}
         after = None if wanted is None else DestinationState(identity=wanted)

@@ -34,14 +34,14 @@ identities = st.builds(
 
 
 @given(identities)
-def test_identity_round_trips_through_text(identity):
+def test_replica_identity_round_trips_through_text(identity):
     text = identity.to_text()
     assert text.isascii() and len(text) < 300
     assert parse_identity(text) == identity
 
 
 @given(st.text())
-def test_arbitrary_text_parses_as_identity_or_none(text):
+def test_parsing_arbitrary_text_as_replica_identity_never_raises(text):
     found = parse_identity(text)
     assert found is None or found.hlc >= 0
 
@@ -56,7 +56,7 @@ def test_same_version_is_never_sent_twice(identity, revision):
 
 
 @given(st.integers(0, 5 * 2**40))
-def test_pieces_cover_a_body_once_and_in_order(size_bytes):
+def test_multipart_plan_covers_body_contiguously_and_in_order(size_bytes):
     pieces = plan_parts(size_bytes, ())
     assert len(pieces) <= PIECES_MAX
     end = 0
@@ -149,7 +149,7 @@ actions = st.one_of(
 
 
 @given(st.lists(actions, max_size=40), st.permutations([0, 1, 2]))
-def test_endpoint_converges_to_state_of_region(history, order):
+def test_s3_endpoint_converges_to_source_state_in_any_interleaving(history, order):
     world = World()
     for name, *arguments in history:
         getattr(world, name)(*arguments)
@@ -169,7 +169,7 @@ def test_endpoint_converges_to_state_of_region(history, order):
 
 
 @given(st.lists(actions, max_size=40))
-def test_with_claims_older_write_never_replaces_newer_one(history):
+def test_key_locks_prevent_older_write_from_replacing_newer_at_endpoint(history):
     world = World()
     newest = 0
     for name, *arguments in history:

@@ -115,12 +115,12 @@ def test_shared_rule_applies_only_if_its_destination_is_known(found, known, rng)
 
 
 @given(wishes, wishes)
-def test_agreed_shares_are_the_intersection_of_both_sides(ours, theirs):
+def test_regions_share_only_setting_kinds_that_both_enabled(ours, theirs):
     assert agreed_shares(ours, theirs) == agreed_shares(theirs, ours)
     assert set(agreed_shares(ours, theirs)) == set(ours) & set(theirs)
 
 
-def test_sharing_rules_requires_sharing_regions():
+def test_rules_can_be_shared_only_together_with_region_definitions():
     with pytest.raises(ValueError, match="share regions too"):
         check_shares(["rules"])
     with pytest.raises(ValueError, match="cannot be shared"):

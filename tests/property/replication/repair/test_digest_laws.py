@@ -56,7 +56,7 @@ def test_bulk_digest_update_equals_per_bucket_digests(one, other):
 
 
 @given(states, states)
-def test_equal_roots_mean_equal_states(one, other):
+def test_digest_roots_match_exactly_for_equal_entry_sets(one, other):
     assert (digest_of(one).root() == digest_of(other).root()) == (one == other)
     leaves = {leaf_of(item.key) for item in one ^ other}
     assert set(digest_of(one).differing(digest_of(other))) == leaves

@@ -131,7 +131,7 @@ def regions(draw):
 
 
 @given(regions(), st.floats(0, 4 * HOUR))
-def test_plan_writes_off_at_most_half_of_members(nodes, now):
+def test_placement_excludes_at_most_half_of_members_as_failed(nodes, now):
     plan = make_plan(nodes, now=now, rebuild_after_seconds=1800)
     assert 2 * len(plan.given_up) <= len(nodes)
     failed = {node.node_id: node.failed_since for node in nodes if node.failed_since is not None}
@@ -140,7 +140,7 @@ def test_plan_writes_off_at_most_half_of_members(nodes, now):
 
 
 @given(st.floats(0, 4 * HOUR), st.integers(1, 3))
-def test_simultaneous_failure_of_over_a_third_writes_off_no_member(now, count):
+def test_placement_excludes_no_member_when_over_a_third_fail_at_once(now, count):
     alive = [NodeView(node_id=f"alive-{number}") for number in range(2 * count - 1)]
     failed = [NodeView(node_id=f"failed-{number}", failed_since=0.0) for number in range(count)]
     plan = make_plan([*alive, *failed], now=now, rebuild_after_seconds=1800)
@@ -149,7 +149,7 @@ def test_simultaneous_failure_of_over_a_third_writes_off_no_member(now, count):
 
 
 @given(regions(), st.integers(0, 4))
-def test_move_brings_every_shard_to_its_new_holders(nodes, factor):
+def test_rebalancing_moves_every_shard_to_its_new_holders(nodes, factor):
     before = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     after = with_weight(before, nodes[0].node_id, 0.0)
     shards = {shard: Load(1, 10) for shard in range(0, SHARDS, 64)}
@@ -163,7 +163,7 @@ def test_move_brings_every_shard_to_its_new_holders(nodes, factor):
 
 
 @given(regions(), st.integers(0, 4))
-def test_unchanged_plan_moves_no_shards(nodes, factor):
+def test_unchanged_placement_moves_no_shards(nodes, factor):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     assert planned_moves({1: Load(1, 1)}, plan, plan, factor) == []
 
@@ -180,7 +180,7 @@ def test_placement_violations_are_always_reported(nodes, factor):
 
 
 @given(regions())
-def test_plan_triggers_one_walk_then_only_periodic_audits(nodes):
+def test_placement_change_triggers_one_scan_then_only_periodic_audits(nodes):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
     assert next_scan(LastScan(), plan, now=0.0, interval_seconds=60)
     done = LastScan(plan_key=plan.key(), given_up=plan.given_up, ended_at=10.0)

@@ -35,7 +35,7 @@ def test_every_link_failure_outcome_has_a_cause():
     assert {outcome.value for outcome in Outcome} - {"ok"} <= {cause.value for cause in Cause}
 
 
-def test_no_change_is_refused_without_a_cause():
+def test_every_parked_or_retry_result_in_source_code_gives_a_reason():
     """A reason without a cause is classified as `other`, which is useless."""
     bare = []
     for path in (ROOT / "replication").rglob("*.py"):

@@ -29,7 +29,7 @@ def at(day, time):
         (at(1, "12:00:00"), 10_000),
     ],
 )
-def test_window_replaces_the_limit_while_it_lasts(moment, rate):
+def test_schedule_window_overrides_default_bandwidth_limit(moment, rate):
     limit = Limit(bytes_per_second=10_000, schedule=parse_schedule([NIGHT, NOON]))
     assert limit.rate_at(moment) == rate
 
@@ -40,7 +40,7 @@ def test_lifted_limit_applies_again_after_expiry():
     assert limit.rate_at(100.0) == 10_000
 
 
-def test_first_of_overlapping_windows_applies():
+def test_first_of_overlapping_schedule_windows_applies():
     other = {**NOON, "bytes_per_second": 4096}
     limit = Limit(schedule=parse_schedule([NOON, other]))
     assert limit.rate_at(at(0, "12:30:00")) == 2048
@@ -59,7 +59,7 @@ def test_first_of_overlapping_windows_applies():
         ({"place": "CET"}, "has to look like"),
     ],
 )
-def test_invalid_window_is_rejected_with_its_number(change, why):
+def test_invalid_schedule_window_error_names_its_position(change, why):
     with pytest.raises(BadLimit, match=rf"Window 2 of the schedule.*{why}"):
         parse_schedule([NOON, {**NOON, **change}])
 
@@ -115,7 +115,7 @@ def test_schedule_follows_daylight_saving_time():
 
 
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles", "Asia/Kolkata"])
-def test_older_releases_get_the_same_hours_in_utc(zone):
+def test_schedule_converted_to_utc_covers_the_same_hours(zone):
     now = datetime(2027, 7, 1, tzinfo=UTC)
     for window in schedule_text.parse_windows("Mon-Fri 8-18 1M; Sun 22-6 1M; Mon 1M", zone):
         assert "zone" not in window.in_utc(now).to_json()

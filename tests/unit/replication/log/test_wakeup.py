@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from replication.log.sending import worker_wakeup
 
 
-def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
+def test_wakeup_signal_reaches_all_waiting_workers(settings, tmp_path, monkeypatch):
     settings.RS3GW_DATA_DIR = tmp_path
     # A worker that is not woken runs out of time before it looks again.
     monkeypatch.setattr(worker_wakeup, "POLL_SECONDS", 30)
@@ -27,7 +27,7 @@ def test_doorbell_wakes_all_waiting_workers(settings, tmp_path, monkeypatch):
         assert [one.result() for one in waiting] == [True, True]
 
 
-def test_without_a_pipe_the_log_is_polled(settings, tmp_path):
+def test_workers_poll_the_log_when_wakeup_pipe_is_unavailable(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path / "missing"
     worker_wakeup.wake_workers(0)
     assert worker_wakeup.wait_for_log_growth([True, False].pop, 0, 30)

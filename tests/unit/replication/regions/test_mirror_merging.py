@@ -18,12 +18,12 @@ def covered(terms):
     return set(filter(terms.covers, NAMES))
 
 
-def test_terms_that_give_no_more_cover_no_other_bucket():
+def test_mirror_terms_not_classed_as_wider_include_no_extra_bucket():
     for former, wanted in product(TERMS, TERMS):
         assert core.gives_more(former, wanted) or covered(wanted) <= covered(former)
 
 
-def test_common_terms_cover_nothing_that_either_leaves_out():
+def test_intersection_of_mirror_terms_includes_only_buckets_in_both():
     for ours, theirs in product(TERMS, TERMS):
         assert covered(core.common_terms(ours, theirs)) <= covered(ours) & covered(theirs)
 
@@ -48,7 +48,7 @@ def states():
     return exchanged(origin, accepted(standby))
 
 
-def test_region_cannot_widen_terms_by_claiming_that_they_were_accepted(states):
+def test_standby_cannot_widen_mirror_terms_by_claiming_acceptance(states):
     origin, standby = states
     wider = replace(standby.mirror, include=(), writes="both")
 
@@ -57,7 +57,7 @@ def test_region_cannot_widen_terms_by_claiming_that_they_were_accepted(states):
     assert exchanged(State(), standby)[0] == State()
 
 
-def test_accept_of_a_withdrawn_offer_is_undone(states):
+def test_accepting_withdrawn_mirror_offer_reverts_to_previous_terms(states):
     origin, standby = exchanged(offered(states[0], "2", writes="both"), states[1])
 
     origin, standby = exchanged(origin.without_offer(), accepted(standby))
@@ -65,7 +65,7 @@ def test_accept_of_a_withdrawn_offer_is_undone(states):
     assert core.terms_of(standby.mirror) == core.terms_of(origin.mirror) == make_terms(["app*"])
 
 
-def test_buckets_left_out_in_both_regions_at_once_stay_out(states):
+def test_concurrent_bucket_exclusions_from_mirror_are_both_kept(states):
     origin, standby = (
         replace(state, mirror=core.with_terms(state.mirror, make_terms(["app*"], [name]), 15))
         for state, name in zip(states, ("app", "app-1"), strict=True)

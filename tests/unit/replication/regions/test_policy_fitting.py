@@ -75,7 +75,7 @@ def test_listing_prefix_conditions_follow_renamed_keys(old, new):
             check(fitted, here(prefix=key), there(prefix=new + key.removeprefix(old)))
 
 
-def test_new_prefix_opens_no_other_key_and_keeps_denies_of_everything():
+def test_policy_rewritten_for_prefix_narrows_allow_but_keeps_wildcard_deny():
     everything = {"Resource": ARN + "photos/*"}
     allows = rewrite_policy(document(everything), renaming(("", "new/")))
     denies = rewrite_policy(document(everything | {"Effect": "Deny"}), renaming(("", "new/")))

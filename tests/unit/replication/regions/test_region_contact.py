@@ -39,14 +39,14 @@ def contacts_after(rounds, *, stored="?", interval_seconds=5):
         ("s", "saa", "sra"),
     ],
 )
-def test_states_follow_rounds_without_flapping(stored, rounds, states):
+def test_region_contact_state_tracks_check_results_without_flapping(stored, rounds, states):
     found = [contact.state for contact in contacts_after(rounds, stored=stored)]
     assert found == [LETTERS[letter] for letter in states]
 
 
-def test_one_failed_round_after_own_suspension_loses_no_contact():
+def test_one_failed_check_after_local_pause_does_not_mark_region_lost():
     assert not any(contact.is_lost for contact in contacts_after("as", interval_seconds=600))
 
 
-def test_outage_keeps_its_start_over_restart_and_relapse():
+def test_region_outage_start_time_survives_restart_and_brief_recovery():
     assert {contact.since_ms for contact in contacts_after("saso", stored="s")} == {7}

@@ -19,7 +19,7 @@ GOOD = Evidence(compared_age_seconds=100, is_equal=True, canary_age_seconds=10)
         ({"canary_age_seconds": 151}, "last canary"),
     ],
 )
-def test_missing_check_is_a_note(change, note):
+def test_check_not_yet_run_adds_note_but_destination_stays_in_sync(change, note):
     truth = evaluate_sync(replace(GOOD, **change), LIMITS)
     assert truth.is_in_sync
     assert note in " ".join(truth.notes)
@@ -35,7 +35,7 @@ def test_missing_check_is_a_note(change, note):
         ({"obstacles": ("eu does not answer.",)}, "does not answer"),
     ],
 )
-def test_each_fault_is_named(change, reason):
+def test_each_fault_marks_destination_out_of_sync_with_its_reason(change, reason):
     truth = evaluate_sync(replace(GOOD, **change), LIMITS)
     assert not truth.is_in_sync
     assert len(truth.reasons) == 1

@@ -32,7 +32,7 @@ def test_hub_reaches_all_regions_only_with_forwarding():
     assert warnings(spokes + forwarding) == []
 
 
-def test_missing_edge_of_a_mesh_is_named():
+def test_topology_warns_of_missing_reverse_rule_in_mesh():
     edges = [edge for edge in mesh(A, B, C) if (edge.source, edge.target) != (B, A)]
     (text,) = [text for text in warnings(edges) if "are not copied back" in text]
     assert text.startswith("photos in a is copied to photos in b")

@@ -38,7 +38,7 @@ def verdict_text(members=THREE, west=None, leg=None, problem=""):
     return verdict(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
 
 
-def test_verdict_names_pending_change_and_its_reason():
+def test_trace_summary_names_pending_change_and_its_reason():
     assert verdict_text(west=OLD, leg=RESTS) == (
         "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest version has "
         "waited for 12 s: the link is not retried until 10:31:05 UTC (No route)."
@@ -78,11 +78,11 @@ def test_verdict_names_pending_change_and_its_reason():
         (None, None, "does not have it; no rule sends the newest version there."),
     ],
 )
-def test_verdict_describes_state_of_each_region(west, leg, said):
+def test_trace_summary_describes_state_of_each_region(west, leg, said):
     assert verdict_text(west=west, leg=leg).endswith(said)
 
 
-def test_verdict_uses_delivery_state_for_unresponsive_region():
+def test_trace_summary_uses_delivery_state_for_unresponsive_region():
     delivered = DeliveryStatus(state=DeliveryPhase.DELIVERED)
     assert verdict_text(problem="silent", leg=delivered).endswith(
         "eu-west-1 does not answer; the newest version was delivered there."
@@ -92,7 +92,7 @@ def test_verdict_uses_delivery_state_for_unresponsive_region():
     assert "minio cannot be asked; the newest version has waited for 12 s" in said
 
 
-def test_verdict_names_lagging_and_unresponsive_members():
+def test_trace_summary_names_lagging_and_unresponsive_members():
     members = [
         THREE[0],
         KeyReport(name="node-2", served=OLD),
@@ -105,7 +105,7 @@ def test_verdict_names_lagging_and_unresponsive_members():
     )
 
 
-def test_verdict_reports_deleted_or_missing_key():
+def test_trace_summary_reports_deleted_or_missing_key():
     gone = served(4, ServedKind.DELETE_MARKER)
     members = [KeyReport(name="node-1", served=gone)]
     assert (

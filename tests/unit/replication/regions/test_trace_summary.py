@@ -105,12 +105,12 @@ def story(west=None, leg=None, *, rules=(), members=None, problem=""):
         ),
     ],
 )
-def test_headline_says_where_key_is_missing_and_why(west, leg, rules, headline, tone):
+def test_trace_headline_says_where_key_is_missing_and_why(west, leg, rules, headline, tone):
     found = story(west, leg, rules=rules)
     assert (found.headline, found.tone) == (headline, tone)
 
 
-def test_summary_flags_lagging_and_unresponsive_nodes():
+def test_trace_summary_flags_lagging_and_unresponsive_nodes():
     members = [place("node-1", NEW), place("node-2", OLD), place("node-3", problem="no answer")]
     found = story(NEW, members=members, rules=[rule()])
     assert found.headline == "On 1 of 3 nodes: node-3 did not answer"
@@ -126,7 +126,7 @@ def test_region_that_cannot_be_queried_shows_delivery_state():
     assert (found.tone, found.regions[0].state) == ("ok", "Delivered")
 
 
-def test_headline_reports_key_missing_from_all_nodes():
+def test_trace_headline_reports_key_missing_from_all_nodes():
     empty = [place("node-1")]
     assert story(members=empty).headline == "No node of this region has this key"
     assert story(NEW, members=empty).headline.startswith("Only in eu-west-1")

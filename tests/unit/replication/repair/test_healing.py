@@ -34,14 +34,14 @@ def plan_of(count, **failed_ago):
     return make_plan(nodes, now=NOW, rebuild_after_seconds=AFTER)
 
 
-def test_recently_failed_member_keeps_its_share():
+def test_recently_failed_member_stays_in_placement():
     plan = plan_of(5, n2=AFTER - 1)
     assert plan.given_up == ()
     assert "n2" in [member.node_id for member in plan.members]
     assert plan.withheld == ""
 
 
-def test_share_of_long_failed_member_is_reassigned():
+def test_long_failed_member_is_excluded_from_placement():
     plan = plan_of(5, n2=AFTER)
     assert plan.given_up == ("n2",)
     assert "n2" not in [member.node_id for member in plan.members]
@@ -57,14 +57,14 @@ def test_many_simultaneous_failures_are_treated_as_local_partition(count, failed
     assert plan.withheld.startswith("possible partition of this node")
 
 
-def test_members_failing_far_apart_are_written_off_one_by_one():
+def test_members_failing_at_different_times_are_excluded_from_placement():
     plan = plan_of(7, n1=10 * AFTER, n2=5 * AFTER)
     assert plan.given_up == ("n1", "n2")
     plan = plan_of(7, n1=10 * AFTER, n2=5 * AFTER, n3=AFTER / 2)
     assert plan.given_up == ("n1", "n2")
 
 
-def test_at_most_half_of_members_are_written_off():
+def test_at_most_half_of_members_are_excluded_from_placement():
     plan = plan_of(5, n1=20 * AFTER, n2=15 * AFTER, n3=10 * AFTER)
     assert plan.given_up == ("n1", "n2")
     assert plan.withheld
@@ -137,7 +137,7 @@ def test_membership_change_starts_healing_walk_unless_paused():
     assert next_scan(running, plan, now=NOW + 10**6, interval_seconds=60) is None
 
 
-def test_pause_scales_with_work_and_retries_back_off():
+def test_healing_pause_scales_with_work_and_retries_back_off():
     assert pause_seconds(2.0, 4.0) == 8.0
     assert pause_seconds(2.0, 0.0) == 0.0
     assert [retry_seconds(n) for n in (0, 1, 2, 3, 7, 50)] == [0, 1, 2, 4, 60, 60]
