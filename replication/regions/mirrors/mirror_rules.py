@@ -30,6 +30,8 @@ from rs3gw.storage.selectors import SERVED_STATES
 logger = logging.getLogger(__name__)
 AUTHOR = "mirror"
 BATCH_SECONDS = 2.0
+BATCH_SECONDS_MAX = 10.0
+WORK_PER_PLANNING = 8
 RETRY_SECONDS = 30.0
 CLEANUP_INTERVAL_SECONDS = 3600.0
 _ROWS = BucketReplicationConfig.objects.select_related("region")
@@ -100,10 +102,15 @@ def _sends_all(mirror: Mirror) -> bool:
     return mirror.origin == settings.RS3GW_REGION or mirror_terms.sends_all_buckets(mirror)
 
 
-def run_batch(seconds: float = BATCH_SECONDS) -> bool:
+def run_batch(seconds: float | None = None) -> bool:
     """Create, complete and release rules for a while; return whether more work is left."""
     inputs, wait_seconds = _inputs(), float("inf")
+    started = clock.monotonic()
     steps, has_lost_rules = _plan()
+    if seconds is None:
+        # Each batch plans anew, which must not take most of the time when buckets are many.
+        planning_seconds = clock.monotonic() - started
+        seconds = min(BATCH_SECONDS_MAX, max(BATCH_SECONDS, WORK_PER_PLANNING * planning_seconds))
     deadline = clock.monotonic() + seconds
     for step in steps:
         if clock.monotonic() > deadline:
