@@ -101,7 +101,7 @@ def test_full_disk_alert_fires_once_repeats_and_resolves(later, receiver):
     assert Reading.objects.count() == 4
 
 
-def test_failing_channel_is_retried_and_shown(later, receiver, console):
+def test_failed_alert_delivery_is_retried_and_shown_in_admin(later, receiver, console):
     services.save_webhook("ops", url=receiver.url, secret=SECRET, author="olga")
     receiver.status = 302
     later(600, disk=95.0)
@@ -132,7 +132,7 @@ def test_muted_alert_notifies_only_after_mute_expires(later, receiver):
     assert received_notifications(receiver) == ["fires"]
 
 
-def test_node_alert_ends_when_its_rule_becomes_region_wide(later):
+def test_node_alert_ends_when_its_rule_switches_to_region_wide_metric(later):
     later(600, disk=95.0, every=150)
     assert len(selectors.firing_alerts()) == 1
     rule = replace(selectors.get_rule("Rs3gwDiskFull"), measure="quota_used")

@@ -99,7 +99,7 @@ def test_basic_and_session_authentication_are_accepted(operator):
 
 
 @pytest.mark.parametrize("slash", ["", "/"])
-def test_status_has_the_fields_of_the_specification(api, slash):
+def test_cluster_status_endpoint_returns_specified_fields(api, slash):
     answer = api.get(f"/api/cluster/status{slash}").json()
 
     assert answer["node_id"] == "node-1"
@@ -111,7 +111,7 @@ def test_status_has_the_fields_of_the_specification(api, slash):
 
 
 @pytest.mark.parametrize("slash", ["", "/"])
-def test_nodes_have_the_fields_of_the_specification(api, slash):
+def test_cluster_nodes_endpoint_returns_specified_fields(api, slash):
     (found,) = api.get(f"/api/cluster/nodes{slash}").json()["nodes"]
 
     assert found["node_id"] == "node-1"
@@ -119,7 +119,7 @@ def test_nodes_have_the_fields_of_the_specification(api, slash):
 
 
 @pytest.mark.parametrize("slash", ["", "/"])
-def test_replication_has_the_fields_of_the_specification(
+def test_cluster_replication_endpoint_returns_specified_fields(
     api, lane, make_events, park, bucket, slash
 ):
     events = make_events(3, age_seconds=20)
@@ -264,7 +264,7 @@ def test_deliveries_are_retried_and_skipped(api, make_events, park):
     assert api.get("/api/deliveries/?state=skipped").json()["results"][0]["id"] == second.pk
 
 
-def test_events_are_read_only(api, make_events, region):
+def test_events_endpoint_is_read_only(api, make_events, region):
     make_events(3)
     page = api.get("/api/events/?limit=2&bucket=photos").json()
     register = api.get("/api/events/?kind=put_register").json()["results"][0]
@@ -318,7 +318,7 @@ def test_invalid_consistency_returns_400(api, bucket, wanted):
     assert answer.status_code == 400
 
 
-def test_comparisons_are_validated_listed_and_cancelled(api):
+def test_peer_comparison_jobs_are_validated_listed_and_cancelled(api):
     refused = send(api, "post", "/api/comparisons/", {"peer": "nobody"})
     assert refused.status_code == 400
     assert "not another node" in refused.json()["message"]

@@ -16,7 +16,7 @@ ENCODINGS = {
 }
 
 
-def test_no_operation_reads_an_omitted_field_as_a_value(db):
+def test_omitted_form_fields_are_treated_as_absent_by_every_endpoint(db):
     generator = SchemaGenerator()
     generator._initialise_endpoints()
     checked = 0
@@ -33,7 +33,7 @@ def test_no_operation_reads_an_omitted_field_as_a_value(db):
 
 
 @pytest.mark.parametrize("kind", ENCODINGS)
-def test_rule_and_a_region_keep_omitted_booleans(api, bucket, kind):
+def test_omitted_boolean_form_fields_do_not_become_false(api, bucket, kind):
     def send(method, path, **values):
         answer = api.generic(method, f"/api/{path}/", ENCODINGS[kind](values), kind)
         assert answer.status_code < 300, answer.text

@@ -16,7 +16,7 @@ def outline(schema):
     }
 
 
-def test_no_released_operation_or_field_is_gone(db):
+def test_api_keeps_all_previously_released_operations_and_fields(db):
     now = outline(SchemaGenerator().get_schema(public=True))
     lines = [line.split() for line in RELEASED.read_text().splitlines()]
     gone = [

@@ -91,7 +91,7 @@ def table_row(method, path, callers):
     return " ".join([method, path, *lowest, *(recorder.asked or ["-"])])
 
 
-def test_operations_allow_the_callers_in_the_table(callers):
+def test_endpoint_permissions_match_expected_table(callers):
     rows = [row for row in TABLE.read_text().splitlines() if not row.startswith("#")]
 
     assert [table_row(*row.split()[:2], callers) for row in rows] == rows

@@ -62,7 +62,7 @@ def test_unknown_field_in_form_data_is_refused(api):
         ("put", "/api/alerts/Rs3gwDiskFull/"),
     ],
 )
-def test_response_body_is_accepted_as_request_body(api, method, path):
+def test_get_response_can_be_sent_back_as_update(api, method, path):
     region = {"name": "eu", "endpoints": ["http://eu:9001"], "pairing_key": "k" * 32}
     rule = {"name": "photos-to-eu", "bucket": "photos", "region": "eu"}
     for place, body in (

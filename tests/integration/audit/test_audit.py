@@ -118,7 +118,7 @@ def test_password_change_through_django_is_audited(node):
     assert AuditEntry.objects.get().action == "changepassword"
 
 
-def test_entries_are_readable_and_invalid_forms_are_marked_failed(console):
+def test_audit_log_describes_form_submissions_and_marks_invalid_ones_failed(console):
     path = "/admin/replication/bandwidthlimit/add/"
     for client, rate in ((Client(), "1 MB/s"), (console, "fast"), (console, "2 MB/s")):
         client.post(path, {"scope": "node", "bytes_per_second": rate})

@@ -115,7 +115,7 @@ def test_backup_without_bodies_restores_everything_except_objects(node):
 
 
 @pytest.mark.parametrize("has_bodies", [True, False])
-def test_permissions_sessions_history_and_targets_survive(node, has_bodies):
+def test_restore_keeps_configuration_and_sts_sessions(node, has_bodies):
     wanted = {
         "policies": {"read": {"policy": json.loads(READ)}},
         "groups": {"staff": {"attached_policies": ["read"]}},
@@ -199,6 +199,6 @@ def test_backup_file_is_created_atomically(node, tmp_path, monkeypatch):
     assert sorted(p.name for p in tmp_path.iterdir()) == sorted([path.name, "second"])
 
 
-def test_invalid_value_is_reported_as_damage(db):
+def test_invalid_column_value_raises_backup_damaged(db):
     with pytest.raises(BackupDamaged, match="is invalid"):
         tables.Loader(has_bodies=False).insert_rows("auth.group", ["id", "name"], [["x", "ops"]])

@@ -45,7 +45,7 @@ def move_to_other_disk(source, target):
 
 
 @pytest.mark.parametrize("copy_file", [shutil.copy2, os.link])
-def test_copy_beside_original_needs_confirmation(home, is_flagged, copy_file):
+def test_copied_data_directory_needs_confirmation(home, is_flagged, copy_file):
     copy = shutil.copytree(home, home.with_name("copy"), copy_function=copy_file)
     assert is_flagged(copy)
     assert not is_flagged(home)
@@ -54,12 +54,12 @@ def test_copy_beside_original_needs_confirmation(home, is_flagged, copy_file):
     assert not is_flagged(copy)
 
 
-def test_copy_at_the_same_path_of_another_machine_is_unconfirmed(home, is_flagged):
+def test_data_directory_at_same_path_on_other_machine_needs_confirmation(home, is_flagged):
     move_to_other_disk(home, home.with_name("in-transit")).rename(home)
     assert is_flagged(home, host="second")
 
 
-def test_new_container_on_the_same_volume_is_confirmed(home, is_flagged):
+def test_new_container_on_same_volume_needs_no_confirmation(home, is_flagged):
     assert not is_flagged(home, host="second")
     for path in home.iterdir():
         path.chmod(0o660)
@@ -68,7 +68,7 @@ def test_new_container_on_the_same_volume_is_confirmed(home, is_flagged):
     assert not is_flagged(home.rename(home.with_name("other-mount")), host="fourth")
 
 
-def test_moved_directory_is_confirmed(home, is_flagged):
+def test_moved_data_directory_needs_no_confirmation(home, is_flagged):
     moved = move_to_other_disk(home, home.with_name("moved"))
     assert not is_flagged(moved)
     moved.rename(home)
@@ -76,13 +76,13 @@ def test_moved_directory_is_confirmed(home, is_flagged):
     assert not is_flagged(home)
 
 
-def test_moved_directory_is_confirmed_although_a_copy_took_its_place(home, is_flagged):
+def test_moved_data_directory_needs_no_confirmation_if_copy_is_at_old_path(home, is_flagged):
     moved = home.rename(home.with_name("moved"))
     shutil.copytree(moved, home)
     assert not is_flagged(moved)
 
 
-def test_moved_directory_is_confirmed_although_a_new_node_took_its_place(
+def test_moved_data_directory_needs_no_confirmation_if_new_node_is_at_old_path(
     home, is_flagged, settings
 ):
     settings.RS3GW_CLUSTER_NODE_ID = identity.load().node_id
@@ -92,7 +92,9 @@ def test_moved_directory_is_confirmed_although_a_new_node_took_its_place(
     assert not is_flagged(moved)
 
 
-def test_copy_is_unconfirmed_although_the_original_has_a_new_writer_id(home, is_flagged):
+def test_copied_data_directory_needs_confirmation_after_original_changes_writer_id(
+    home, is_flagged
+):
     copy = shutil.copytree(home, home.with_name("copy"))
     identity.write(identity.Identity(node_id=identity.load().node_id, actor=256))
     assert is_flagged(copy)

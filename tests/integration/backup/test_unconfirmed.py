@@ -47,7 +47,7 @@ HARMLESS_CLIENTS = (
 )
 
 
-def test_only_tasks_declared_harmless_run_while_unconfirmed(monkeypatch):
+def test_unconfirmed_node_runs_only_harmless_background_tasks(monkeypatch):
     app.loader.import_default_modules()
     tasks = {name: task for name, task in app.tasks.items() if not name.startswith("celery.")}
     assert {entry["task"] for entry in app.conf.beat_schedule.values()} <= tasks.keys()
@@ -80,7 +80,7 @@ def _python_files(top):
     return [(str(path.relative_to(ROOT)), path.read_text()) for path in (ROOT / top).rglob("*.py")]
 
 
-def test_outgoing_clients_refuse_to_send_while_unconfirmed(settings):
+def test_outgoing_clients_raise_while_node_is_unconfirmed(settings):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     confirmation.mark_unconfirmed()
     access = EndpointConfig(
@@ -102,7 +102,7 @@ def test_outgoing_clients_refuse_to_send_while_unconfirmed(settings):
             send()
 
 
-def test_unconfirmed_node_refuses_members_on_every_cluster_path(settings):
+def test_unconfirmed_node_refuses_all_peer_requests(settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     member = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     confirmation.mark_unconfirmed()
@@ -132,7 +132,7 @@ def expiring(bucket, settings):  # noqa: F811
     return bucket
 
 
-def test_lifecycle_waits_for_confirmation_which_previews_expirations(expiring, api):  # noqa: F811
+def test_unconfirmed_node_previews_lifecycle_expirations_but_deletes_nothing(expiring, api):  # noqa: F811
     put(expiring, "c")
     object_writes.delete_object(bucket=expiring, key="c")
     expire_objects()
@@ -151,7 +151,7 @@ def test_lifecycle_waits_for_confirmation_which_previews_expirations(expiring, a
     assert texts("photos") == {}
 
 
-def test_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  # noqa: F811
+def test_unconfirmed_node_shows_banner_and_only_admins_can_confirm_it(expiring, console):  # noqa: F811
     url = reverse("admin:confirmation")
     for page in ("admin:index", "admin:buckets", "admin:auth_user_changelist"):
         assert "Review and confirm" in console.get(reverse(page)).text
@@ -168,7 +168,7 @@ def test_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  # noq
     assert confirmation.is_confirmed()
 
 
-def test_command_confirms_only_on_explicit_request(expiring, settings):
+def test_confirm_command_requires_yes_flag(expiring, settings):
     said = io.StringIO()
     call_command("confirm", "--dry-run", "--json", stdout=said)
     assert json.loads(said.getvalue())["effects"]["expiring_buckets"] == ["photos"]
@@ -183,7 +183,7 @@ def test_command_confirms_only_on_explicit_request(expiring, settings):
     assert confirmation.is_confirmed()
 
 
-def test_confirmed_copy_uses_new_writer_id(node, api):  # noqa: F811
+def test_confirming_copied_node_assigns_new_writer_id(node, api):  # noqa: F811
     confirmation.mark_unconfirmed(Cause.COPIED, "It is a copy.", shared_actor=node.actor)
     try:
         api.post("/api/confirmation")

@@ -272,7 +272,7 @@ class MailServer(socketserver.StreamRequestHandler):
             self.wfile.write(b"550 No such user\r\n" if is_refused else b"250 ok\r\n")
 
 
-def test_refused_recipient_shows_on_the_channel_and_others_get_one_mail(settings):
+def test_rejected_mail_recipient_is_reported_and_others_get_one_mail(settings):
     def shown():
         [state] = selectors.channel_states()
         return state.error

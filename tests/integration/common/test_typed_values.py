@@ -83,7 +83,7 @@ def test_every_request_field_uses_the_shared_parser(api, bucket, schema):
     assert len(tried) > 50
 
 
-def test_rest_stores_and_returns_numbers(api, bucket):
+def test_rest_converts_values_with_units_to_plain_numbers(api, bucket):
     def put(path, body, method="put"):
         url = f"/api/buckets/photos/{path}"
         return getattr(api, method)(url, body, content_type="application/json").json()
@@ -165,7 +165,7 @@ NUMBERS = {
 }
 
 
-def test_plan_sees_no_difference_between_text_and_its_number(node):
+def test_config_plan_treats_value_with_unit_as_equal_to_plain_number(node):
     plain = re.sub("|".join(NUMBERS), lambda found: str(NUMBERS[found[0]]), TYPED)
     assert services.plan_file(TYPED).changes == services.plan_file(plain).changes
     services.apply(services.plan_file(TYPED), secret_of={}.get, author="olga")
@@ -248,7 +248,7 @@ def test_every_setting_with_a_unit_uses_its_parser():
     assert [one.name for one, unit in found if one.kind not in readers[unit]] == []
 
 
-def test_examples_in_the_manual_are_equal_or_refused():
+def test_documented_value_formats_parse_as_described():
     page = (Path(__file__).parents[3] / "docs" / "values.md").read_text(encoding="utf-8")
     fields = {
         "size": ("bytes", int),

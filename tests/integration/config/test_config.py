@@ -268,7 +268,7 @@ def test_replicated_bucket_keeps_versioning_until_its_rules_are_removed(wanted, 
         ),
     ],
 )
-def test_fields_that_come_from_rest_keep_their_released_order_types_and_defaults(section, released):
+def test_config_fields_keep_released_order_types_and_defaults(section, released):
     [kind] = [kind for kind in services.KINDS if kind.section == section]
     assert repr(kind.defaults) == repr(yaml.safe_load(released))
 

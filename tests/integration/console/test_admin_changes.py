@@ -41,7 +41,7 @@ def act(console, model, action, *rows, **more):
     return console.post(reverse(f"admin:{model}_changelist"), data, follow=True)
 
 
-def test_creating_bucket_records_its_event(console):
+def test_creating_bucket_in_admin_records_replication_event(console):
     answer = add(console, "storage_bucket", name="photos", owner="olga")
 
     bucket = Bucket.objects.get(name="photos")
@@ -96,7 +96,7 @@ def test_indeterminate_write_shows_warning_and_keeps_bucket(console, monkeypatch
     assert Bucket.objects.filter(name="photos").exists()
 
 
-def test_empty_bucket_is_deleted_through_its_service(console, bucket):
+def test_deleting_empty_bucket_in_admin_records_replication_event(console, bucket):
     url = reverse("admin:storage_bucket_delete", args=[bucket.pk])
     asked = console.get(url).content.decode()
     answer = console.post(url, {"post": "yes"}, follow=True)

@@ -146,7 +146,7 @@ def test_row_count_of_huge_list_is_capped(console, make_events, monkeypatch):
 
 
 @pytest.mark.parametrize("name", RECORDS)
-def test_records_cannot_be_added_or_deleted(console, make_events, park, name):
+def test_read_only_models_cannot_be_added_or_deleted_in_admin(console, make_events, park, name):
     park(make_events(1))
 
     assert console.get(reverse(f"admin:{name}_add")).status_code == 403

@@ -42,14 +42,14 @@ def recount():
     usage.measure(seconds_max=60)
 
 
-def test_original_is_no_copy(bucket, region, put_object, api):
+def test_source_bucket_is_not_reported_as_replica(bucket, region, put_object, api):
     put_object(bucket, "a")
     recount()
     assert api.get("/api/buckets/photos/").json()["copy"] is None
     assert api.get("/api/buckets/photos/unreturned-writes/").json()["keys"] == []
 
 
-def test_standby_is_labelled_and_has_no_write_buttons(copy, console):
+def test_standby_bucket_is_labelled_and_has_no_write_buttons(copy, console):
     activate_mirror(SOURCE, origin=SOURCE)
     for path in PAGES:
         text = console.get(f"/admin/{path}").text
@@ -58,21 +58,23 @@ def test_standby_is_labelled_and_has_no_write_buttons(copy, console):
 
 
 @pytest.mark.parametrize("form", ["delete-objects", "move", "empty", "restore"])
-def test_write_form_of_read_only_copy_redirects_with_reason(copy, console, form):
+def test_write_form_of_read_only_replica_bucket_redirects_with_reason(copy, console, form):
     activate_mirror(SOURCE, origin=SOURCE)
     page = console.get(f"/admin/buckets/{form}/?bucket=photos&key=copied", follow=True)
     assert page.redirect_chain
     assert "Nothing was stored" in page.text
 
 
-def test_upload_link_for_read_only_copy_is_refused(copy, api):
+def test_upload_link_for_read_only_replica_bucket_is_refused(copy, api):
     activate_mirror(SOURCE, origin=SOURCE)
     wish = {"key": "a", "method": "PUT", "is_for_this_address": True}
     response = api.post("/api/buckets/photos/presign/", wish, content_type="application/json")
     assert (response.status_code, response["x-rs3gw-main-site"]) == (503, SOURCE)
 
 
-def test_write_at_one_way_copy_is_counted_and_listed(copy, put_object, console, api):
+def test_local_write_to_one_way_replica_bucket_is_counted_and_listed(
+    copy, put_object, console, api
+):
     put_object(copy, "stray")
     assert status().unreturned_writes == 1
     recount()
@@ -92,7 +94,9 @@ def test_write_at_one_way_copy_is_counted_and_listed(copy, put_object, console, 
     assert "1 write exists only in the copy of photos" in console.get("/admin/").text
 
 
-def test_count_and_list_span_steps(copy, put_object, monkeypatch):
+def test_local_writes_to_replica_bucket_are_counted_and_listed_across_batches(
+    copy, put_object, monkeypatch
+):
     monkeypatch.setattr(usage, "STEP_ROWS", 2)
     for key in "abdef":
         put_object(copy, key)
@@ -105,14 +109,14 @@ def test_count_and_list_span_steps(copy, put_object, monkeypatch):
     assert not second.next_start
 
 
-def test_rule_in_other_direction_returns_writes(copy, region, put_object):
+def test_reverse_rule_clears_warning_about_local_writes_to_replica_bucket(copy, region, put_object):
     put_object(copy, "stray")
     rule_writes.save_rule(name="back", bucket="photos", region=region)
     assert status().sends_writes_back
     assert not bucket_copies.unreturned_writes()
 
 
-def test_destination_that_was_created_here_is_a_copy(copy, put_object, settings):
+def test_locally_created_destination_bucket_counts_as_replica(copy, put_object, settings):
     Bucket.objects.update(region=settings.RS3GW_REGION)
     put_object(copy, "stray")
     recount()
@@ -121,7 +125,9 @@ def test_destination_that_was_created_here_is_a_copy(copy, put_object, settings)
     ]
 
 
-def test_original_with_later_writes_of_another_region_is_no_copy(bucket, region, put_object):
+def test_source_bucket_with_later_remote_writes_is_not_reported_as_replica(
+    bucket, region, put_object
+):
     put_object(bucket, "own")
     put_object(bucket, "theirs")
     ObjectVersion.objects.filter(key="theirs").update(origin_region=SOURCE)
@@ -129,7 +135,7 @@ def test_original_with_later_writes_of_another_region_is_no_copy(bucket, region,
     assert status() is None
 
 
-def test_role_follows_fail_over_and_fail_back(copy, put_object, settings):
+def test_replica_status_of_bucket_follows_failover_and_failback(copy, put_object, settings):
     activate_mirror(SOURCE, origin=SOURCE)
     fail_over(SOURCE, main=settings.RS3GW_REGION)
     assert status() is None
@@ -138,12 +144,12 @@ def test_role_follows_fail_over_and_fail_back(copy, put_object, settings):
     assert status() == bucket_copies.CopyStatus(source=SOURCE, is_read_only=True)
 
 
-def test_writes_from_before_the_mirror_stay_counted(copy, put_object):
+def test_local_writes_to_replica_bucket_stay_counted_after_mirroring_starts(copy, put_object):
     put_object(copy, "stray")
     activate_mirror(SOURCE, origin=SOURCE)
     assert status().unreturned_writes == 1
 
 
-def test_bucket_is_no_copy_after_last_region_is_removed(copy):
+def test_bucket_is_not_reported_as_replica_after_last_region_is_removed(copy):
     ReplicationRegion.objects.all().delete()
     assert status() is None

@@ -23,7 +23,9 @@ OTHER_PAGES = [
 ]
 
 
-def test_no_page_shows_stock_parts(console, operator, bucket, region, park, make_events):
+def test_no_page_shows_default_django_admin_elements(
+    console, operator, bucket, region, park, make_events
+):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     park(make_events(1))
     console.post("/admin/s3/s3user/add/", {"user_id": "app"})

@@ -132,14 +132,14 @@ def test_failed_node_can_be_removed_but_live_node_cannot(members, console, put_o
     assert console.get(reverse("admin:node-step", args=["node-2", "melt"])).status_code == 404
 
 
-def test_rebuild_step_starts_healing_job(members, console):
+def test_node_rebuild_action_starts_healing_job(members, console):
     url = reverse("admin:node-step", args=["node-1", "rebuild"])
     assert "are on its disk" in console.get(url).content.decode()
     console.post(url)
     assert HealingJob.objects.get().changed_by == "olga"
 
 
-def test_node_steps_require_manage_permission(members, client):
+def test_node_actions_require_manage_permission(members, client):
     viewer = get_user_model().objects.create_user("vera", password="x", is_staff=True)
     people.set_role(viewer, Role.VIEWER)
     client.force_login(viewer)
@@ -191,7 +191,9 @@ def test_sidebar_shows_counts_of_pending_decisions(console):
     assert "99+" in page
 
 
-def test_search_finds_by_name_only_permitted_items(console, bucket, region, put_object):
+def test_admin_search_finds_objects_rules_regions_users_and_pages_by_name(
+    console, bucket, region, put_object
+):
     key = "2026/<b>cat</b>.jpg"
     put_object(bucket, key)
     rule_writes.save_rule(name="photos-out", bucket="photos", region=region)

@@ -56,7 +56,7 @@ def live(console):
     return console.get("/admin/?live").json()["fragments"]
 
 
-def test_link_is_paused_and_message_offers_undo(console, lane):
+def test_pausing_replication_link_offers_undo(console, lane):
     named = {"link": "member:node-2"}
     answer = console.post(reverse("admin:link", args=["pause"]), named, **BACK)
     assert answer["Location"] == BACK["HTTP_REFERER"]
@@ -70,7 +70,9 @@ def test_link_is_paused_and_message_offers_undo(console, lane):
     assert lane.state == "running"
 
 
-def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, bucket, make_events):
+def test_overview_headline_offers_to_suspend_saturated_bandwidth_limit(
+    console, region, bucket, make_events
+):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
@@ -91,7 +93,9 @@ def test_saturated_bandwidth_limit_is_lifted_from_headline(console, region, buck
     assert "There is no region" in console.get("/admin/").content.decode()
 
 
-def test_bandwidth_limit_of_sole_rule_can_be_lifted(console, region, bucket, make_events):
+def test_overview_offers_to_suspend_bandwidth_limit_of_only_rule(
+    console, region, bucket, make_events
+):
     rule_writes.save_rule(
         name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
     )
@@ -259,7 +263,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     assert NodeSample.objects.get().waiting >= 7
 
 
-def test_link_report_to_region_includes_only_its_links(console, region, bucket):
+def test_topology_report_for_region_includes_only_links_to_that_region(console, region, bucket):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     process_state.reset()
@@ -269,7 +273,7 @@ def test_link_report_to_region_includes_only_its_links(console, region, bucket):
     assert topology.links_response("ap-south-1")["links"] == []
 
 
-def test_sample_object_is_written_to_bucket_with_rule(console, bucket, region):
+def test_sample_object_is_written_to_replicated_bucket(console, bucket, region):
     url = reverse("admin:test-object")
     assert "Write a test object" in live(console)["steps"]
     bucket_writes.create_bucket(name="backups", owner="root")
@@ -288,7 +292,7 @@ def test_german_browser_gets_the_same_page(console):
     assert not re.search(r'[" ]\d+,\d', "".join(re.findall(r"<svg.*?</svg>", german.text, re.S)))
 
 
-def test_paused_region_is_shown_as_paused_and_resumed_from_there(console, region):
+def test_overview_shows_paused_region_and_can_resume_it(console, region):
     Lane.objects.create(destination_kind="region", destination="eu-west-1", cursor=0)
     steer = reverse("admin:region_steer", args=["eu-west-1", "pause"])
     console.post(steer, {"region": "eu-west-1"})
@@ -326,7 +330,7 @@ def test_overview_warns_of_expiring_certificate(console, settings, tmp_path):
     assert "HTTPS certificate must be renewed" in live(console)["verdict"]
 
 
-def test_old_objects_of_new_rule_are_not_late(api, region, bucket, make_events):
+def test_objects_older_than_rule_do_not_count_as_replication_lag(api, region, bucket, make_events):
     (event,) = make_events(1, age_seconds=78)
     rule = rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()

@@ -24,7 +24,7 @@ def urls_found_by_labels(has_perm=lambda _: True):
     return {hit.url for _, hits in groups for hit in hits if "/choose/" not in hit.url}
 
 
-def test_every_page_is_found_by_its_label(console, region):
+def test_search_finds_every_page_by_its_label(console, region):
     findable = urls_found_by_labels()
     others = set(admin_urls.without_arguments()) - findable - {"/admin/search/"}
 
@@ -41,7 +41,7 @@ def test_every_page_is_two_clicks_from_the_overview(console):
     assert [p for p in page_catalog.all_pages() if p.url and f'"{p.url}"' not in second] == []
 
 
-def test_pages_are_found_by_common_terms(node):
+def test_search_finds_pages_by_common_terms(node):
     expected = {
         "failover": "Fail-over",
         "fail over": "Fail-over",
@@ -65,7 +65,7 @@ def test_pages_are_found_by_common_terms(node):
     assert {text: title for text, title in expected.items() if title not in found(text)} == {}
 
 
-def test_bucket_comes_before_pages_that_only_have_its_name_as_keyword(node):
+def test_search_ranks_bucket_name_above_page_keyword(node):
     bucket_writes.create_bucket(name="archive")
 
     assert list(found("archive")) == ["archive", "Storage classes"]
@@ -82,7 +82,7 @@ def test_search_offers_only_pages_that_the_person_may_open(client, operator, reg
     assert ("New bucket" in found("new bucket", person.has_perm)) == (role is Role.OPERATOR)
 
 
-def test_bucket_setting_asks_for_the_bucket_if_there_are_several(console, bucket):
+def test_search_result_for_bucket_setting_prompts_for_bucket_if_several_exist(console, bucket):
     url, photos = found("quota")["Quota"], "/admin/buckets/settings/?bucket=photos#tab-settings"
     assert console.get(url)["Location"] == photos
 

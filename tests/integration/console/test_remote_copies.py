@@ -30,7 +30,7 @@ def add_rule(region, **options):
     CopyJob.objects.update(state=JobState.DONE)
 
 
-def test_buckets_without_rule_are_counted(region):
+def test_buckets_without_replication_rule_are_counted(region):
     add_rule(region)
     copies = remote_copies.summary()
     assert copies.missing == ["logs"]
@@ -38,25 +38,25 @@ def test_buckets_without_rule_are_counted(region):
     assert remote_copies.summary("ap-south-1").missing == ["logs", "photos"]
 
 
-def test_disabled_rule_is_no_copy(region):
+def test_bucket_with_disabled_rule_counts_as_unreplicated(region):
     add_rule(region, is_enabled=False)
     assert "photos" in remote_copies.summary().missing
 
 
-def test_refused_rule_is_no_copy(region):
+def test_bucket_refused_by_destination_counts_as_unreplicated(region):
     add_rule(region)
     rule = BucketReplicationConfig.objects.get().to_rule()
     refused_buckets.record_refusal(rule, "The name is taken.", since=clock.utcnow())
     assert "photos" in remote_copies.summary().missing
 
 
-def test_paused_region_keeps_its_copies(region):
+def test_bucket_still_counts_as_replicated_while_region_is_paused(region):
     add_rule(region)
     region_pauses.pause([region], author="olga")
     assert remote_copies.summary().missing == ["logs"]
 
 
-def test_filtered_rule_is_partial_copy(region):
+def test_bucket_with_filtered_rule_counts_as_partially_replicated(region):
     add_rule(region, filter=ReplicationFilter.from_json({"prefix": "raw/"}))
     copies = remote_copies.summary()
     assert (copies.missing, copies.partial) == (["logs"], ["photos"])
@@ -65,7 +65,7 @@ def test_filtered_rule_is_partial_copy(region):
 @pytest.mark.parametrize(
     ("state", "field"), [(JobState.RUNNING, "under_way"), (JobState.CANCELLED, "partial")]
 )
-def test_unfinished_first_copy_is_not_complete(region, state, field):
+def test_bucket_with_unfinished_backfill_does_not_count_as_fully_replicated(region, state, field):
     add_rule(region)
     fields = {"kind": "backfill", "region": "eu-west-1", "bucket": "photos", "rule": "out"}
     CopyJob.objects.update_or_create(
@@ -74,13 +74,13 @@ def test_unfinished_first_copy_is_not_complete(region, state, field):
     assert getattr(remote_copies.summary(), field) == ["photos"]
 
 
-def test_copy_of_paired_region_has_copy_there(region):
+def test_bucket_received_from_paired_region_counts_as_replicated(region):
     Bucket.objects.filter(name="photos").update(region="eu-west-1")
     Bucket.objects.filter(name="logs").update(region="removed-1")
     assert remote_copies.summary().missing == ["logs"]
 
 
-def test_mark_ends_with_its_bucket(region):
+def test_recreated_bucket_does_not_inherit_needs_no_copy_flag(region):
     logs = Bucket.objects.get(name="logs")
     handlers.get_handler("remote_copy").write(logs, '{"needs_no_copy": true}', author="olga")
     copies = remote_copies.summary()
@@ -90,7 +90,7 @@ def test_mark_ends_with_its_bucket(region):
     assert remote_copies.summary().missing == ["logs", "photos"]
 
 
-def test_new_bucket_of_mirror_is_not_reported_before_it_gets_its_rule(region):
+def test_new_mirrored_bucket_without_rule_counts_as_replication_in_progress(region):
     activate_mirror("eu-west-1", origin="us-east-1", exclude=("logs",))
     copies = remote_copies.summary()
     assert (copies.missing, copies.under_way) == (["logs"], ["photos"])

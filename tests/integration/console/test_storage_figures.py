@@ -54,7 +54,7 @@ def other(node, settings, monkeypatch):
     return answer
 
 
-def test_shared_disk_counts_once_and_holds_both_copies(other):
+def test_disk_shared_by_two_nodes_is_counted_once_in_capacity(other):
     figures = storage_figures()
     assert (figures.free_bytes, figures.disk_total_bytes) == (50 * GIB, 500 * GIB)
     assert (figures.copy_count, figures.requests_per_second) == (2, 40)
@@ -68,7 +68,7 @@ def test_fullest_disk_limits_free_space(other, settings, factor, free_gib):
     assert storage_figures().free_bytes == pytest.approx(free_gib * GIB, rel=0.05)
 
 
-def test_silent_member_is_named_with_age_of_its_figures(other, seconds, monkeypatch):
+def test_unresponsive_node_is_listed_with_age_of_its_statistics(other, seconds, monkeypatch):
     storage_figures()
     other.clear()
     seconds[0] += 40
@@ -77,7 +77,7 @@ def test_silent_member_is_named_with_age_of_its_figures(other, seconds, monkeypa
     assert (figures.requests_per_second, figures.free_bytes) == (0, 50 * GIB)
 
 
-def test_rates_cover_last_ten_seconds(node, seconds):
+def test_request_rates_cover_last_ten_seconds(node, seconds):
     s3 = client_of_views()
     for _ in range(7):
         s3.list_buckets()
@@ -91,7 +91,9 @@ def test_rates_cover_last_ten_seconds(node, seconds):
     assert request_rates.recent_rates() == request_rates.Rates(0.1, 0, 0)
 
 
-def test_overview_shows_objects_and_forecast(bucket, put_object, console, api, monkeypatch):
+def test_overview_shows_object_count_and_capacity_forecast(
+    bucket, put_object, console, api, monkeypatch
+):
     monkeypatch.setattr(disk_space, "measure", lambda: (100 * GIB + RESERVE_BYTES, 500 * GIB))
     put_object(bucket, "a")
     usage.measure(seconds_max=60)
@@ -119,7 +121,7 @@ def test_overview_shows_objects_and_forecast(bucket, put_object, console, api, m
         ({8: 0, 9: 9000}, "full within a day"),
     ],
 )
-def test_forecast_text(node, growth_by_day, text):
+def test_capacity_forecast_text_reflects_daily_growth(node, growth_by_day, text):
     days = {date(2026, 5, day): growth for day, growth in growth_by_day.items()}
     growth = daily_growth(days, datetime(2026, 5, 10, 12, tzinfo=UTC))
     figures = replace(

@@ -157,7 +157,7 @@ def test_clients_cannot_replicate_to_minio_with_its_root_key(move):
         move.new.put_bucket_replication(Bucket=move.bucket, ReplicationConfiguration=wanted)
 
 
-def test_copies_are_kept_if_minio_only_stops_listing_them(move):
+def test_imported_versions_are_kept_if_minio_only_stops_listing_them(move):
     move.mc(f"mb --with-versioning {move.path}")
     written = [move.put("a/b"), move.put("a/b")]
     move.start()
@@ -170,7 +170,7 @@ def test_copies_are_kept_if_minio_only_stops_listing_them(move):
 
 
 @pytest.mark.parametrize("parent", ["a", "dir/ ä+%3F&*?..b", "x[1]\\y"])
-def test_keys_that_minio_hides_behind_an_object_are_copied(move, parent):
+def test_import_copies_keys_that_minio_omits_because_their_prefix_is_an_object(move, parent):
     move.mc(f"mb {move.path}")
     move.put(f"{parent}/b", b"before versioning")
     move.mc(f"version enable {move.path}")
@@ -205,7 +205,7 @@ def test_import_stays_below_100_percent_if_hidden_key_search_fails(move, monkeyp
     assert (job.percent, job.causes) == (99, {"may hide keys that were not copied": 1})
 
 
-def test_copies_stay_if_minio_is_emptied_too_early(move):
+def test_imported_objects_are_kept_if_deleted_in_minio_before_import_ends(move):
     move.mc(f"mb {move.path}")
     move.put("only")
     move.start()

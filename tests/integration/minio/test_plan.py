@@ -80,7 +80,7 @@ def test_dry_run_changes_nothing_and_reports_import_plan(move):
     assert str(2**30) in selectors.get_bucket(move.bucket).quota
 
 
-def test_new_target_gets_minios_address_format_and_token(move):
+def test_imported_notification_target_gets_address_format_and_token_from_minio(move):
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --event put,ilm,replica")
 
     plan = move.start(is_dry_run=True)
@@ -99,7 +99,7 @@ def test_new_target_gets_minios_address_format_and_token(move):
 
 
 @pytest.mark.parametrize(("host", "gets_token"), [("127.0.0.1", True), ("127.0.0.2", False)])
-def test_unused_target_is_switched_to_minios_format(move, host, gets_token):
+def test_import_switches_unused_notification_target_to_minio_format(move, host, gets_token):
     move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook")
     target = {"endpoint": f"http://{host}:9", "accounts": ["*"], "is_enabled": False}
     targets.save("hook", target, author="")

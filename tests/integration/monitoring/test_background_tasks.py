@@ -138,7 +138,7 @@ def test_hanging_task_is_shown_and_not_started_again(console, worker, advance):
     assert status(END_PAUSES).state == "idle"
 
 
-def test_hanging_message_frees_the_thread_of_the_celery_worker():
+def test_hanging_task_does_not_block_celery_worker_thread():
     release, task = threading.Event(), declarations.find(DRAIN)
     assert message_threads.run(task, lambda: "sent") == "sent"
     assert not message_threads.run(replace(task, hangs_after_seconds=0.2), lambda: release.wait(60))
@@ -187,7 +187,7 @@ def test_hang_of_the_alert_task_raises_an_alert(worker, advance):
     assert "Rs3gwTaskHangs" in [alert.rule.name for alert in selectors.firing_alerts()]
 
 
-def test_failover_has_its_own_task(worker, monkeypatch):
+def test_failover_supervision_runs_independently_of_pause_expiry(worker, monkeypatch):
     calls = []
     monkeypatch.setattr(region_pauses, "end_expired", fail)
     monkeypatch.setattr(report_exchange, "partners", lambda: calls.append(1) or [])
@@ -195,7 +195,9 @@ def test_failover_has_its_own_task(worker, monkeypatch):
     assert calls
 
 
-def test_sockets_work_in_a_long_path_and_stale_ones_are_removed(settings, tmp_path, monkeypatch):
+def test_status_sockets_work_in_long_path_and_stale_ones_are_removed(
+    settings, tmp_path, monkeypatch
+):
     settings.RS3GW_DATA_DIR = tmp_path / ("long" * 40)
     directory = settings.RS3GW_DATA_DIR / "run" / "tasks"
     directory.mkdir(parents=True)
@@ -214,7 +216,7 @@ def test_sockets_work_in_a_long_path_and_stale_ones_are_removed(settings, tmp_pa
         own.close()
 
 
-def test_tasks_of_another_member_are_fetched_from_it(console, worker, monkeypatch):
+def test_task_status_of_another_node_is_fetched_from_that_node(console, worker, monkeypatch):
     region_tasks.end_pauses()
     other = replace(cluster.self_info(), node_id="node-2")
     monkeypatch.setattr(cluster, "member", {"node-2": other}.get)

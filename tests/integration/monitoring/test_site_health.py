@@ -32,7 +32,7 @@ def test_health_check_needs_no_login_and_reveals_no_details(client, api, bucket)
     assert client.get("/api/cluster/bucket-health").status_code in (401, 403)
 
 
-def test_rule_with_body_transform_cannot_read_through(bucket, region):
+def test_rule_cannot_combine_body_transform_with_read_through(bucket, region):
     steps = ({"kind": "recompress", "encoding": "zstd"},)
     with pytest.raises(ControlError, match="read-through"):
         rule_writes.save_rule(
@@ -40,7 +40,7 @@ def test_rule_with_body_transform_cannot_read_through(bucket, region):
         )
 
 
-def test_link_report_updates_read_through_sources(bucket, region, monkeypatch):
+def test_topology_report_updates_read_through_source_regions(bucket, region, monkeypatch):
     rule_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
     report = topology.links_response("eu-west-1")
     peers_answer(monkeypatch, LINKS.path, lambda _: report)

@@ -160,7 +160,7 @@ def add_member(s3, hook, settings, monkeypatch):
     return add
 
 
-def test_event_waits_until_the_member_has_its_change(s3, hook, add_member):
+def test_notification_waits_until_peer_has_replicated_the_write(s3, hook, add_member):
     subscribe(s3, rule())
     put(s3, "a", "b")
     add_member()
@@ -178,7 +178,7 @@ def test_event_waits_until_the_member_has_its_change(s3, hook, add_member):
     assert status.all_target_statuses()[0].sent_early == 0
 
 
-def test_slow_member_delays_an_event_only_until_the_limit(s3, hook, add_member, monkeypatch):
+def test_lagging_peer_delays_notification_only_until_timeout(s3, hook, add_member, monkeypatch):
     monkeypatch.setattr(holding, "HOLD_SECONDS", 0.0)
     subscribe(s3, rule())
     put(s3, "a")
@@ -187,7 +187,7 @@ def test_slow_member_delays_an_event_only_until_the_limit(s3, hook, add_member, 
     assert status.all_target_statuses()[0].sent_early == 1
 
 
-def test_failed_member_delays_no_event(s3, hook, add_member):
+def test_failed_peer_does_not_delay_notifications(s3, hook, add_member):
     subscribe(s3, rule())
     put(s3, "a")
     add_member()
@@ -203,7 +203,9 @@ def _refuse_connection(_):
     raise PeerUnreachable("The connection was refused.")
 
 
-def test_target_and_rules_are_acknowledged_after_the_member_has_them(hook, add_member, monkeypatch):
+def test_notification_config_change_returns_only_after_peer_confirms_it(
+    hook, add_member, monkeypatch
+):
     confirmed = []
 
     def push(write, node_ids):
@@ -222,7 +224,7 @@ def test_target_and_rules_are_acknowledged_after_the_member_has_them(hook, add_m
     assert confirmed[-1] == EventKind.PUT_BUCKET_SETTING
 
 
-def test_event_backlog_waits_for_members_only_once():
+def test_notification_backlog_shares_one_timeout_for_lagging_peers():
     hold = HoldPeriod()
     for now, is_any_missing in ((1000, True), (1010, False), (1030, True)):
         hold.update(now, is_any_missing=is_any_missing, is_whole_queue=False)

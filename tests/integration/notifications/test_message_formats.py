@@ -109,7 +109,7 @@ def test_minio_format_has_minios_fields_and_no_test_event(s3, hook):
     assert record["source"]["userAgent"].startswith("Boto3/")
 
 
-def test_token_is_sent_kept_hidden_and_removed(hook, admin_client):
+def test_webhook_token_is_sent_never_revealed_and_removable(hook, admin_client):
     def header_after(**fields):
         answer = admin_client.put(API, fields, "application/json")
         assert answer.status_code == 200

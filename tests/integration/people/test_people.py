@@ -171,7 +171,7 @@ def test_people_are_managed_by_rest_and_never_lose_their_last_admin(api, operato
     assert api.delete("/api/people/ben/").status_code == 204
 
 
-def test_person_can_be_created_blocked(api):
+def test_person_can_be_created_inactive(api):
     blocked = {"username": "ben", "role": "admin", "password": PASSWORD, "is_active": False}
     assert api.post("/api/people/", blocked, "application/json").status_code == 201
     assert not User.objects.get(username="ben").is_active
@@ -227,7 +227,7 @@ def test_forbidden_and_missing_pages_say_what_to_do(node, client):
     assert client.get("/api/nothing/").json()["code"] == "NotFound"
 
 
-def test_another_host_header_does_not_give_more_guesses(operator):
+def test_changing_host_header_does_not_bypass_login_lockout(operator):
     for number in range(5):
         wrong = {"username": "olga", "password": "wrong"}
         Client(headers={"Host": f"host-{number}"}).post("/admin/login/", wrong)

@@ -90,7 +90,7 @@ def test_no_response_reveals_secret_to_viewer(operator, region, bucket, settings
     assert len(seen & details) >= 3
 
 
-def test_fields_that_are_not_offered_cannot_be_set(api, operator, bucket):
+def test_rest_update_cannot_set_protected_fields(api, operator, bucket):
     ben = services.make_person(username="ben", role=Role.VIEWER)
     wish = {"email": "b@x.org", "is_superuser": True, "is_staff": True, "id": operator.pk}
     assert api.patch("/api/people/ben/", json.dumps(wish), JSON).status_code == 400

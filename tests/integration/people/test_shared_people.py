@@ -58,7 +58,7 @@ def logs_in(name, password):
     return authenticate(username=name, password=password)
 
 
-def test_person_is_replicated_complete_and_encrypted(at):
+def test_person_is_replicated_with_role_second_factor_and_encrypted_password(at):
     vera = make("vera", role="viewer")
     services.set_second_factor_required(vera, is_needed=True)
     TOTP.activate(vera, "JBSWY3DPEHPK3PXP")
@@ -73,7 +73,7 @@ def test_person_is_replicated_complete_and_encrypted(at):
     assert vera.password not in str(events().get().payload)
 
 
-def test_nodes_keep_local_admin_until_conflict_is_resolved(at):
+def test_conflicting_admin_accounts_stay_local_until_one_is_shared(at):
     make()
     at("b", hears=False)
     _, token = services.make_token(make(password="second"))
@@ -87,7 +87,7 @@ def test_nodes_keep_local_admin_until_conflict_is_resolved(at):
     assert logs_in("admin", "first").person.shared_name and services.find_valid_token(token)
 
 
-def test_person_with_same_name_gains_no_rights_and_removes_no_user(at):
+def test_username_collision_between_nodes_grants_no_rights_and_deletes_no_user(at):
     make("sam")
     for name in "bc":
         at(name, hears=False)
@@ -140,7 +140,7 @@ def test_initial_admins_with_same_settings_are_merged(at, settings):
     assert not User.objects.exists(), "a restart elsewhere does not bring the first admin back"
 
 
-def test_person_created_blocked_is_replicated_to_all_nodes(at):
+def test_person_deactivated_before_first_sync_replicates_as_inactive(at):
     services.change_person(make("vera", role="viewer"), is_active=False)
     at("b")
     assert not logs_in("vera", "first")
@@ -149,7 +149,7 @@ def test_person_created_blocked_is_replicated_to_all_nodes(at):
     assert services.role_of(logs_in("vera", "first")) == "viewer"
 
 
-def test_sharing_waits_until_all_nodes_are_upgraded(at, monkeypatch):
+def test_people_are_replicated_only_after_all_nodes_are_upgraded(at, monkeypatch):
     older = ["b"]
     monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
     make()

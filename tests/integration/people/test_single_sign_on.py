@@ -47,7 +47,7 @@ def log_in_via_provider(subject):
     return browser, browser.get(back.headers["Location"], follow=True)
 
 
-def test_known_group_logs_in_with_its_role(signed_on):
+def test_sso_user_gets_role_mapped_from_group(signed_on):
     browser, _ = log_in_via_provider("1")
 
     assert browser.get("/admin/").status_code == 200
@@ -60,7 +60,7 @@ def test_known_group_logs_in_with_its_role(signed_on):
     assert role_of(ada) == Role.OPERATOR
 
 
-def test_unknown_group_is_denied_login(signed_on):
+def test_sso_user_in_unmapped_group_is_denied_login(signed_on):
     browser, answer = log_in_via_provider("2")
 
     assert "none of your groups has a role on this node" in answer.content.decode()
@@ -68,7 +68,7 @@ def test_unknown_group_is_denied_login(signed_on):
     assert not User.objects.filter(username="eve").exists()
 
 
-def test_unreachable_provider_is_reported_on_login_page(signed_on, settings):
+def test_unreachable_sso_provider_is_reported_on_login_page(signed_on, settings):
     settings.SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
         issuer="http://127.0.0.1:9", client_id="rs3gw", secret="s", name="Example"
     )

@@ -43,7 +43,7 @@ def remote_options(command):
     return options.union(steps, *map(remote_options, steps.values()))
 
 
-def test_commands_both_local_and_remote_are_declared():
+def test_also_local_lists_commands_that_exist_both_locally_and_remotely():
     assert COMMANDS & set(management_commands()) == ALSO_LOCAL
 
 
@@ -135,7 +135,7 @@ def run(request, with_url):
     return lambda line: start(*shlex.split(line))
 
 
-def test_alerts_are_muted(run):
+def test_cli_mutes_alerts(run):
     def hours_left():
         [rule] = [rule for rule in selectors.rules() if rule.name == "Rs3gwDiskFull"]
         return max(0, round((rule.muted_until - clock.utcnow().timestamp()) / 3600))
@@ -153,7 +153,7 @@ def test_alerts_are_muted(run):
         assert hours_left() == hours, line
 
 
-def test_jobs_are_controlled(run, bucket):
+def test_cli_controls_jobs(run, bucket):
     region = ReplicationRegion.objects.create(name="eu", endpoints=["127.0.0.1:9"])
     BucketReplicationConfig.objects.create(name="out", bucket="photos", region=region)
     run("jobs start verify eu --bucket photos")
@@ -163,7 +163,7 @@ def test_jobs_are_controlled(run, bucket):
         assert CopyJob.objects.get().state == state
 
 
-def test_drills_are_scheduled(run, monkeypatch):
+def test_cli_schedules_drills(run, monkeypatch):
     saved = []
     monkeypatch.setattr(report_exchange, "require_partner", lambda _: "eu")
     monkeypatch.setattr(drills, "save_schedule", lambda _, one, author: saved.append(one))

@@ -45,7 +45,7 @@ def test_failed_key_does_not_stop_batch_or_leave_log_gap(s3):
     assert ReplicationEventRecord.objects.count() == numbers
 
 
-def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
+def test_batch_delete_skips_remaining_keys_after_indeterminate_write(s3, monkeypatch):
     def unconfirmed(event, **_):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
@@ -55,7 +55,7 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     assert remaining_keys(s3) == "de"
 
 
-def test_keys_left_at_timeout_return_slow_down_and_are_kept(s3, monkeypatch):
+def test_batch_delete_timeout_returns_slow_down_for_remaining_keys(s3, monkeypatch):
     monkeypatch.setattr(delete, "RUN_SECONDS_MAX", 0)
     assert results(s3, *"abcde") == ("abc", dict.fromkeys("de", "SlowDown"))
     assert remaining_keys(s3) == "de"

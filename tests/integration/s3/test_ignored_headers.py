@@ -81,7 +81,7 @@ def test_unsupported_amz_header_returns_501_and_stores_nothing(node, s3, bucket,
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
-def test_reads_and_sts_count_unknown_headers_too(node, bucket):
+def test_unknown_headers_are_counted_on_get_and_sts_requests(node, bucket):
     headers = {"x-amz-on-reads": "1"}
     assert send(node, Signed(f"/{bucket}", "GET", headers).sign()).status == 200
     form = b"Action=GetCallerIdentity&Version=2011-06-15"

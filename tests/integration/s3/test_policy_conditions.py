@@ -260,7 +260,7 @@ def test_body_of_unauthorized_request_is_not_read(s3):
     ("key", "sent"),
     [("s3:prefix", "?prefix=x"), ("s3:max-keys", "?max-keys=x"), ("s3:x-amz-acl", "?x-amz-acl=x")],
 )
-def test_ignored_parameter_does_not_satisfy_condition(s3, key, sent):
+def test_ignored_request_parameter_does_not_satisfy_policy_condition(s3, key, sent):
     put_policy(s3, statement("Allow", "s3:*", StringEquals={key: "x"}))
     assert endpoint(RequestFactory().get(f"/{BUCKET}/a{sent}")).status_code == 403
 

@@ -252,7 +252,7 @@ def test_multipart_copy_accepts_source_headers_sent_by_java_and_mc(node, s3, buc
     assert copy["Body"].read() == BODY
 
 
-def test_condition_sent_only_at_initiation_is_enforced_at_completion(node, s3, bucket):
+def test_multipart_initiation_precondition_is_enforced_at_completion(node, s3, bucket):
     condition = {"if-none-match": "*"}
     first, second = (upload(node, bucket, start=condition) for _ in range(2))
     assert complete(node, bucket, first).status == 200

@@ -131,7 +131,7 @@ def test_several_users_may_have_no_email():
     assert cached_users.find_by_email("") is None
 
 
-def test_bucket_owner_id_can_only_be_created_as_account(alice):
+def test_id_that_already_owns_bucket_cannot_become_user_of_another_account(alice):
     bucket_writes.create_bucket(name="photos", owner="carol")
     with pytest.raises(users.UserConflict, match="only be an account"):
         users.create_user(user_id="carol", account_id="alice")

@@ -78,7 +78,7 @@ def held():
     return {one.name for one in selectors.list_buckets("root") if one.writes_held_for == MAIN}
 
 
-def test_standby_refuses_writes_to_present_and_future_copies_only(s3):
+def test_standby_region_refuses_writes_only_to_mirrored_buckets(s3):
     receive_copy("earlier")
     activate_mirror(MAIN, origin=MAIN, exclude=("tmp-*",), since_ms=clock.now_ms() + 1)
     receive_copy("later")
@@ -90,7 +90,7 @@ def test_standby_refuses_writes_to_present_and_future_copies_only(s3):
     s3.put_object(Bucket="held", Key="own", Body=b"")
 
 
-def test_standby_creates_only_buckets_that_the_mirror_leaves_out(s3):
+def test_standby_region_creates_only_buckets_excluded_from_mirroring(s3):
     activate_mirror(MAIN, origin=MAIN, exclude=("tmp-*",))
     with pytest.raises(ClientError, match=f"Create photos in {MAIN}.*exclude"):
         s3.create_bucket(Bucket="photos")
@@ -105,7 +105,7 @@ def test_standby_creates_only_buckets_that_the_mirror_leaves_out(s3):
         ("put_bucket_versioning", {"VersioningConfiguration": {"Status": "Suspended"}}),
     ],
 )
-def test_s3_key_cannot_change_or_delete_a_bucket_at_the_standby(s3, operation, more):
+def test_s3_client_cannot_change_or_delete_mirrored_bucket_in_standby_region(s3, operation, more):
     activate_mirror(MAIN, origin=MAIN)
     receive_copy("copy")
     with pytest.raises(ClientError, match="ServiceUnavailable"):
@@ -122,7 +122,7 @@ def test_s3_key_cannot_change_or_delete_a_bucket_at_the_standby(s3, operation, m
     ],
     ids=["ended", "left out", "both", "failed over"],
 )
-def test_refusal_ends_with_its_reason(s3, change):
+def test_writes_are_accepted_once_region_is_no_longer_standby(s3, change):
     activate_mirror(MAIN, origin=MAIN)
     receive_copy("copy")
     change()
@@ -131,13 +131,13 @@ def test_refusal_ends_with_its_reason(s3, change):
     assert held() == set()
 
 
-def test_origin_refuses_writes_after_a_failover(s3):
+def test_former_main_region_refuses_writes_after_failover(s3):
     mirror = activate_mirror(MAIN, origin="us-east-1")
     fail_over(MAIN, main=MAIN)
     assert (mirror_terms.main_region(mirror), held()) == (MAIN, {"held"})
 
 
-def test_admin_and_rest_say_where_to_create_a_covered_bucket(s3, admin_client):
+def test_creating_mirrored_bucket_on_standby_fails_and_names_main_region(s3, admin_client):
     activate_mirror(MAIN, origin=MAIN)
     fields = {"name": "photos", "owner": "root"}
     page = admin_client.post("/admin/storage/bucket/add/", fields, follow=True)

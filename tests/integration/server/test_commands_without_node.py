@@ -78,7 +78,7 @@ def test_only_existing_commands_require_secret_key(tmp_path, command, said):
     assert said in done.stderr
 
 
-def test_public_url_with_a_path_stops_the_start(tmp_path):
+def test_public_url_with_path_aborts_startup(tmp_path):
     done = run(tmp_path, "serve", RS3GW_PUBLIC_URL="https://example.com/storage")
     assert done.returncode == 1
     assert done.stderr.startswith("rs3gw: RS3GW_PUBLIC_URL=")

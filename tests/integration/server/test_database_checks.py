@@ -77,7 +77,7 @@ def test_failed_connection_is_explained(server, tmp_path):
 
 
 @needs_postgres
-def test_node_works_with_unusual_defaults_and_keeps_its_old_encoding(server, tmp_path):
+def test_node_works_with_unusual_postgres_defaults_and_legacy_encoding(server, tmp_path):
     url = database(
         server,
         "unusual",

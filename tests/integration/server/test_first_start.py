@@ -39,7 +39,7 @@ def seeds(db, settings, monkeypatch):
     process_state.reset()
 
 
-def test_joining_node_creates_no_key_and_refers_to_existing_keys(seeds, settings):
+def test_joining_node_reports_existing_access_keys_instead_of_creating_one(seeds, settings):
     settings.RS3GW_INIT_ACCESS_KEY = "AKOFMYOWN"
     seeds["d:9001"] = [{**KEY, "is_deleted": False}]
     made = first_start.prepare()
@@ -48,7 +48,7 @@ def test_joining_node_creates_no_key_and_refers_to_existing_keys(seeds, settings
     assert "work on this node too: AKREGION." in made.keys_of_region
 
 
-def test_restarted_member_creates_no_second_key(seeds, settings):
+def test_restarted_node_creates_no_second_access_key(seeds, settings):
     made = first_start.prepare()
     settings.RS3GW_INIT_ACCESS_KEY = "AKANOTHER"
 
@@ -56,14 +56,14 @@ def test_restarted_member_creates_no_second_key(seeds, settings):
     assert AccessKey.objects.count() == 1
 
 
-def test_key_deleted_in_region_is_not_recreated(seeds):
+def test_initial_access_key_deleted_on_peer_is_not_recreated(seeds):
     seeds["c:9001"] = [{**KEY, "is_deleted": True}]
 
     assert "none is enabled" in first_start.prepare().keys_of_region
 
 
 @pytest.mark.parametrize(("address", "makes"), [("b:9001", True), ("e:9001", False)])
-def test_only_first_of_founding_nodes_creates_the_key(seeds, settings, address, makes):
+def test_only_first_node_of_new_cluster_creates_initial_access_key(seeds, settings, address, makes):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = address
     conf.clear_cache()
     seeds["c:9001"] = []
@@ -73,14 +73,14 @@ def test_only_first_of_founding_nodes_creates_the_key(seeds, settings, address, 
     assert ("created by its node at b:9001" in made.keys_of_region) != makes
 
 
-def test_standalone_node_creates_its_key(seeds, settings):
+def test_standalone_node_creates_initial_access_key(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     conf.clear_cache()
 
     assert first_start.prepare().access_key
 
 
-def test_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
+def test_cluster_member_without_seeds_creates_no_initial_access_key(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     conf.clear_cache()
     now = clock.utcnow()

@@ -48,7 +48,7 @@ def test_idle_connections_use_no_thread(servers):
         client.socket.close()
 
 
-def test_one_port_cannot_starve_the_other():
+def test_busy_listener_does_not_starve_other_listener():
     gate, peers = Gate(), Recorder()
     configs = [
         ListenerConfig(host="127.0.0.1", port=0, app=app, threads=2, name=name)

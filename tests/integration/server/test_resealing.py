@@ -156,7 +156,7 @@ def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
     assert reseal()[0].startswith("0 rows were re-encrypted")
 
 
-def test_concurrently_changed_row_is_read_again(s3, alone, monkeypatch):
+def test_reencryption_does_not_overwrite_concurrently_changed_secret(s3, alone, monkeypatch):
     change_key(alone)
     key, renew = AccessKey.objects.get(), secretbox.reseal
     newest = secretbox.seal(b"changed meanwhile", purpose="access-key")

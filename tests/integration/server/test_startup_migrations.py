@@ -7,7 +7,7 @@ from django.db.migrations.recorder import MigrationRecorder
 from rs3gw.server import migrating
 
 
-def test_waiting_for_tables_times_out_with_advice(monkeypatch):
+def test_waiting_for_migrations_times_out_with_advice(monkeypatch):
     monkeypatch.setattr(migrating, "pending", lambda: ["a migration"])
     monkeypatch.setattr(migrating, "WAIT_SECONDS_MAX", -1)
 

@@ -277,7 +277,7 @@ def test_trickling_handshake_times_out(start):
     wait_until(lambda: not listener.open_count(), "the connection is forgotten")
 
 
-def test_handshakes_are_bounded(start, trust):
+def test_pending_tls_handshakes_count_toward_connection_limit(start, trust):
     listener = start(Recorder(), connections_max=3)
     with contextlib.ExitStack() as stack:
         for _ in range(3):

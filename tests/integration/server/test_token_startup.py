@@ -72,6 +72,6 @@ def test_worker_times_out_waiting_for_join(monkeypatch):
         token_startup.wait_for_join()
 
 
-def test_first_start_raises_before_node_has_joined():
+def test_first_start_setup_raises_if_node_has_not_joined():
     with pytest.raises(token_startup.NotJoined):
         first_start.prepare()

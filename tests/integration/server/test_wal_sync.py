@@ -33,7 +33,7 @@ def count():
     return ClockShard.objects.get().seq
 
 
-def test_commits_continue_during_sync_while_external_effects_wait(monkeypatch, servers):
+def test_commits_proceed_during_fsync_but_outgoing_requests_wait(monkeypatch, servers):
     is_synced = threading.Event()
     monkeypatch.setattr(os, "fdatasync", lambda _: is_synced.wait(60))
     peer = PeerClient(f"127.0.0.1:{servers.start(Recorder()).port}", scope="s", secret="s" * 32)

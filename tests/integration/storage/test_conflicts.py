@@ -210,7 +210,7 @@ def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, set
     assert not unused_bodies.is_referenced(mine.sha256)
 
 
-def test_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
+def test_conflict_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
     monkeypatch.setattr(versions, "BATCH_ROWS", 2)
     for number in range(5):
         pair = entry_of(bucket, 1, number + 1, 1), entry_of(bucket, 2, number + 1, 2)
@@ -223,7 +223,7 @@ def test_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
     assert versions.apply_strategies() == 0
 
 
-def test_value_arriving_after_resolution_is_kept(bucket):
+def test_conflicting_value_arriving_after_resolution_is_kept(bucket):
     pair = entry_of(bucket, 1, 1, 1), entry_of(bucket, 2, 1, 2)
     decision = entry_of(bucket, 3, 1, 9, follows=pair)
     decision = replace(decision, settles=replace(decision.settles, by="anna"))

@@ -89,7 +89,7 @@ def test_abandoned_partial_body_is_collected():
 
 
 @pytest.mark.usefixtures("db")
-def test_renewed_body_is_not_collected():
+def test_resetting_body_age_prevents_garbage_collection():
     blobs.resume_receive(SHA256, 0, [BODY])
     os.utime(blobs.file_path(SHA256), (0, 0))
     blobs.reset_age(SHA256)

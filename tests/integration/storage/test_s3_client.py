@@ -153,7 +153,7 @@ def uploader(server, settings):
     return region_client(server.url)
 
 
-def test_lost_completion_returns_an_empty_response(uploader):
+def test_multipart_upload_with_lost_completion_response_returns_empty_result(uploader):
     assert upload_in_parts(uploader, LOCATION, [b"a"]) == ({}, [hashlib.md5(b"a").hexdigest()])
 
 

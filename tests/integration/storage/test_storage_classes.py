@@ -122,7 +122,7 @@ def remote_keys(tier):
     return [f"{tier.folder}{copy}" for copy in classes.open_store(tier).page()[0]]
 
 
-def test_shared_body_stays_until_all_its_objects_have_moved(tier):
+def test_shared_body_stays_on_disk_until_all_its_objects_are_transitioned(tier):
     name = put("old/a").sha256
     put("old/b")
     put("new")
@@ -149,7 +149,7 @@ def test_transition_sends_bucket_notification():
     assert record["lifecycleEventData"]["transitionEventData"]["destinationStorageClass"] == "COLD"
 
 
-def test_copy_made_during_move_survives_source_deletion(tier):
+def test_object_copied_during_transition_survives_source_deletion(tier):
     before = put("old/a")
     run()
     object_writes.copy_object(bucket=photos(), key="new", source=before, headers=before.headers)
@@ -161,7 +161,7 @@ def test_copy_made_during_move_survives_source_deletion(tier):
     assert (remote_keys(tier), read("new")) == ([], DATA)
 
 
-def test_move_job_resumes_from_checkpoint(tier):
+def test_transition_job_resumes_from_checkpoint(tier):
     names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
     started = job.start()
     for _ in range(10):
@@ -170,7 +170,7 @@ def test_move_job_resumes_from_checkpoint(tier):
     assert not any(map(blobs.has_file, names))
 
 
-def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch):
+def test_concurrent_transitions_of_same_object_are_recorded_once(tier, monkeypatch):
     entries = [put("old/a"), put("old/b")]
     put("old/deleted")
     write, written = moved_versions.write_mark, []
@@ -190,7 +190,9 @@ def test_concurrent_movers_store_one_copy_and_record_one_move(tier, monkeypatch)
 
 
 @pytest.mark.parametrize("brings_back", [True, False])
-def test_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
+def test_interrupted_transition_keeps_local_body_and_remote_copy_is_cleaned_up(
+    tier, monkeypatch, brings_back
+):
     name = put("old/a").sha256
     with monkeypatch.context() as killed:
         killed.setattr(moved_versions, "write_mark", lambda *_: False)
@@ -243,7 +245,7 @@ def test_resent_replica_survives_deletion_of_duplicate_object(tier):
     assert (read("old/b"), len(remote_keys(tier))) == (DATA, 1)
 
 
-def test_resent_replica_is_not_assigned_to_removed_class(tier):
+def test_resent_replica_is_not_assigned_to_removed_storage_class(tier):
     replica = put("old/a")
     run()
     send_again = withdraw(replica)
@@ -253,7 +255,7 @@ def test_resent_replica_is_not_assigned_to_removed_class(tier):
     assert selectors.find_entry(photos(), "old/a").headers.tier == ""
 
 
-def test_reimported_version_can_be_moved_back(tier):
+def test_reimported_transitioned_version_can_be_moved_back_to_disk(tier):
     put("old/a")
     run()
     moved = selectors.find_entry(photos(), "old/a")
@@ -276,7 +278,7 @@ def test_copy_survives_the_delete_of_its_source_during_the_request(tier):
     assert (remote_keys(tier), read("new")) == ([], DATA)
 
 
-def test_objects_stay_in_their_class_while_its_endpoint_is_paused(tier, minio, settings):
+def test_objects_keep_storage_class_while_its_endpoint_is_paused(tier, minio, settings):
     settings.RS3GW_LIFECYCLE_DAY_SECONDS = 0.001
     connect(minio.url, "further")
     last = classes.create({"name": "ICE", "endpoint": "further", "bucket": "cold"}, author="")
@@ -303,7 +305,7 @@ def test_object_transitions_only_to_colder_class(tier):
     assert read("old/a") == DATA
 
 
-def test_damaged_file_is_not_moved(tier):
+def test_corrupt_body_is_not_transitioned(tier):
     blobs.file_path(put("old/a").sha256).write_bytes(bytes(len(DATA)))
     put("old/b", DATA[1:])
     run()
@@ -312,7 +314,7 @@ def test_damaged_file_is_not_moved(tier):
     assert ("class_fails", "COLD") in measuring.measure_all()
 
 
-def test_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
+def test_corrupt_remote_tier_copy_is_not_served_and_is_repaired_from_local_file(tier, minio):
     name = put("old/a").sha256
     run()
     size = classes.cost(tier).stored_bytes
@@ -325,7 +327,7 @@ def test_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
     assert (blobs.has_file(name), read("old/a")) == (False, DATA)
 
 
-def test_scrub_finds_a_missing_copy(tier, minio):
+def test_scrub_detects_body_missing_from_remote_tier(tier, minio):
     put("old/a")
     put("old/b", DATA[1:])
     run()
@@ -354,7 +356,7 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     assert [name in key for key in remote_keys(tier)] == [False]
 
 
-def test_class_and_endpoint_cannot_be_removed_while_they_hold_objects(tier, minio):
+def test_storage_class_and_its_endpoint_cannot_be_removed_while_in_use(tier, minio):
     region = connect(minio.url)
     put("old/a")
     run()
@@ -419,7 +421,9 @@ def remote_classes(minio, tier):
     return sorted(head.get("StorageClass", "STANDARD") for head in heads)
 
 
-def test_endpoint_class_applies_to_later_single_and_multipart_uploads(tier, minio, monkeypatch):
+def test_remote_storage_class_applies_to_later_single_and_multipart_uploads(
+    tier, minio, monkeypatch
+):
     monkeypatch.setattr(store, "PART_BYTES", 5 * 2**20)
     large = secrets.token_bytes(6 * 2**20)
     put("old/before")
@@ -434,7 +438,7 @@ def test_endpoint_class_applies_to_later_single_and_multipart_uploads(tier, mini
     assert (read("old/small"), read("old/large")) == (DATA[::-1], large)
 
 
-def test_endpoint_class_is_set_in_admin_rest_and_configuration_file(client):
+def test_remote_storage_class_is_set_in_admin_rest_and_configuration_file(client):
     client.force_login(get_user_model().objects.create_superuser("admin"))
     page = "/admin/replication/storageclass/"
     place = {"endpoint": "far", "bucket": "cold", "endpoint_class": REDUCED}
@@ -469,7 +473,7 @@ def test_endpoint_class_is_set_in_admin_rest_and_configuration_file(client):
         ("STANDARD_IA", "with the class STANDARD_IA: .*InvalidStorageClass"),
     ],
 )
-def test_unusable_endpoint_class_is_refused_with_the_reason(tier, name, reason):
+def test_unusable_remote_storage_class_is_refused_with_reason(tier, name, reason):
     with pytest.raises(ControlError, match=reason):
         classes.change(tier, endpoint_class=name, author="")
     with pytest.raises(ControlError, match=reason):
@@ -480,7 +484,7 @@ def test_unusable_endpoint_class_is_refused_with_the_reason(tier, name, reason):
     assert list(StorageClass.objects.values_list("endpoint_class", flat=True)) == [""]
 
 
-def test_endpoint_that_ignores_the_class_is_refused(tier, far_client, monkeypatch):
+def test_remote_storage_class_ignored_by_endpoint_is_refused(tier, far_client, monkeypatch):
     put_object = far_client.put_object
     monkeypatch.setattr(
         far_client, "put_object", lambda **given: put_object(**given | {"StorageClass": "STANDARD"})
@@ -492,7 +496,9 @@ def test_endpoint_that_ignores_the_class_is_refused(tier, far_client, monkeypatc
     assert remote_keys(tier) == []
 
 
-def test_class_that_the_endpoint_archives_is_refused(tier, far_client, monkeypatch):
+def test_remote_storage_class_that_needs_restore_before_read_is_refused(
+    tier, far_client, monkeypatch
+):
     def archived(**_):
         raise ClientError({"Error": {"Code": "InvalidObjectState"}}, "GetObject")
 
@@ -521,7 +527,9 @@ def test_intelligent_tiering_with_an_archive_tier_is_refused(tier, far_client, m
         classes.change(tier, endpoint_class="INTELLIGENT_TIERING", author="")
 
 
-def test_older_member_blocks_endpoint_class_but_its_updates_apply(tier, monkeypatch):
+def test_remote_storage_class_requires_upgraded_nodes_but_old_format_updates_apply(
+    tier, monkeypatch
+):
     monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
     with pytest.raises(ControlError, match="Upgrade node-2 first"):
         classes.change(tier, endpoint_class=REDUCED, author="")

@@ -74,7 +74,7 @@ def test_batch_delete_logs_each_key_with_its_own_outcome(s3, is_quiet):
     assert logged(s3, "uri", "sent", "total_ms", "referrer", "agent")[0] == "- - - - -"
 
 
-def test_copies_are_logged_in_the_bucket_of_their_source(s3):
+def test_copy_requests_appear_in_access_log_of_source_bucket(s3):
     s3.copy_object(Bucket="plain", Key="x", CopySource="photos/a b")
     upload = s3.create_multipart_upload(Bucket="plain", Key="y")["UploadId"]
     s3.upload_part_copy(
@@ -91,7 +91,7 @@ def test_copies_are_logged_in_the_bucket_of_their_source(s3):
     ]
 
 
-def test_refused_or_missing_source_is_logged_with_its_error(s3):
+def test_denied_or_missing_copy_source_is_logged_with_its_error(s3):
     put_policy(s3, "Deny", "s3:GetObject", "a b")
     for key in ("a b", "missing"):
         with pytest.raises(ClientError):

@@ -67,7 +67,7 @@ def test_traffic_is_added_up_by_bucket_and_user(api, s3):
     assert f"{clock.utcnow():%Y-%m},'-bob,0,0,0,1,0,7" in lines
 
 
-def test_growth_follows_a_bucket_until_it_is_deleted(api, s3, bucket, put_object, days_later):
+def test_usage_report_tracks_bucket_growth_until_deletion(api, s3, bucket, put_object, days_later):
     put_object(bucket, "old", b"x" * 100)
     days_later(1)
     work()
@@ -132,7 +132,7 @@ def test_requests_are_logged_into_a_bucket(s3):
     assert s3.list_objects_v2(Bucket="logs")["KeyCount"] == 1
 
 
-def test_logs_never_reach_another_account(api, s3):
+def test_access_logs_are_never_delivered_to_bucket_of_another_account(api, s3):
     s3.create_bucket(Bucket="logs")
     log_into(s3, "logs")
     s3.delete_bucket(Bucket="logs")
@@ -144,7 +144,7 @@ def test_logs_never_reach_another_account(api, s3):
             log_into(s3, target)
 
 
-def test_peer_counts_are_merged_once_and_never_decrease(api, s3, monkeypatch):
+def test_usage_counts_from_peers_are_merged_once_and_never_decrease(api, s3, monkeypatch):
     spool.count_request("photos", "root", 0, 0)
     work()
     own = UsageDay.objects.filter(requests=1).values().get()

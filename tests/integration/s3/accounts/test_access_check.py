@@ -54,7 +54,7 @@ def is_allowed(call, **arguments):
     return True
 
 
-def test_decisions_equal_those_of_real_requests(root):
+def test_access_check_agrees_with_real_requests(root):
     groups_and_policies.put_policy(
         "read", policy(statement("Allow", ["s3:Get*", "s3:ListAllMyBuckets"], "*"))
     )
@@ -98,7 +98,7 @@ def test_decisions_equal_those_of_real_requests(root):
     assert reasons >= {"no_allow", "other_account"}
 
 
-def test_anonymous_request_names_the_acl_or_the_setting_that_disables_it(root):
+def test_access_check_explains_anonymous_access_by_acl_or_blocking_setting(root):
     def reason():
         found = explained()
         response = endpoint(RequestFactory().head("/photos/cat"))
@@ -119,7 +119,7 @@ def test_anonymous_request_names_the_acl_or_the_setting_that_disables_it(root):
     assert reason() == "object_ownership"
 
 
-def test_disabled_user_and_key_are_named(root):
+def test_access_check_reports_disabled_user_as_denial_reason(root):
     key_id, _ = client_of("shop")
     users.update_user(users.get_user("shop"), is_enabled=False)
     for found in (explained(user="shop"), explained(access_key_id=key_id)):
@@ -127,12 +127,12 @@ def test_disabled_user_and_key_are_named(root):
         assert "disabled" in found.summary
 
 
-def test_every_offered_action_can_be_explained(root):
+def test_access_check_supports_every_listed_action(root):
     for action, user in product(access_check.ACTIONS, ("root", "shop")):
         assert explained(action, user=user).is_allowed == (user == "root")
 
 
-def test_rest_command_and_page_name_the_statement_and_the_failed_condition(root, api, admin_client):
+def test_access_check_reports_policy_statement_and_failed_condition(root, api, admin_client):
     office = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}
     text = policy(
         statement("Allow", "s3:GetObject", Sid="Office", Condition=office),

@@ -63,7 +63,7 @@ def test_account_and_its_user_are_created(console):
     assert set(authors) == {"olga"}
 
 
-def test_id_is_generated_when_omitted(console):
+def test_user_id_is_generated_when_omitted(console):
     add(console, display_name="Somebody")
 
     assert len(S3User.objects.get(display_name="Somebody").user_id) == 64

@@ -81,7 +81,7 @@ def test_user_and_a_key_can_be_created_disabled(api):
     assert not key["is_enabled"] and key["ends_at"].startswith("2040")
 
 
-def test_id_is_generated_when_omitted(api):
+def test_user_id_is_generated_when_omitted(api):
     made = send(api, "post", "/api/s3-users/", {}).json()
 
     assert len(made["user_id"]) == 64

@@ -79,7 +79,7 @@ def test_refused_change_gives_reason_and_changes_nothing(api, method, path, body
     assert config.export() == before
 
 
-def test_form_leaves_omitted_fields_as_they_are(api):
+def test_form_encoded_update_keeps_omitted_fields(api):
     groups_and_policies.put_group("staff", attached_policies=["read"])
     s3, form = client_of("shop", access_key_id="KEY"), "application/x-www-form-urlencoded"
 
@@ -90,7 +90,7 @@ def test_form_leaves_omitted_fields_as_they_are(api):
     assert allowed(s3) == {"read"}
 
 
-def test_policy_that_another_node_deleted_denies_everything(shop):
+def test_user_with_deleted_attached_policy_is_denied_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])
     register_writes.delete_register(scope=groups_and_policies.POLICY_SCOPE, name="read")
@@ -98,7 +98,7 @@ def test_policy_that_another_node_deleted_denies_everything(shop):
     assert allowed(client_of("shop")) == set()
 
 
-def test_policy_of_a_key_only_narrows_and_survives_rotation(shop):
+def test_access_key_policy_only_restricts_access_and_survives_rotation(shop):
     users.update_user(shop, attached_policies=["read"])
     old, _ = access_keys.create_access_key(policy=READ)
     key, secret = access_keys.rotate_access_key(old, overlap_seconds=0)
@@ -118,7 +118,7 @@ def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
         assert b"Upgrade node-2" in send(api, method, f"/api/{path}", {"policy": READ}).content
 
 
-def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
+def test_user_with_named_policies_is_replicated_without_account_id_for_old_nodes(shop):
     groups_and_policies.put_group("staff")
     for change, has_account in [
         (lambda: groups_and_policies.set_attached("read", shop, is_attached=True), False),
@@ -132,7 +132,7 @@ def test_older_release_finds_no_account_for_a_user_with_named_policies(shop):
         assert users.get_user("shop").account_id == "root"
 
 
-def test_upgrade_enforces_limits_that_older_release_only_stored(shop):
+def test_migration_applies_policies_that_older_release_stored_but_ignored(shop):
     groups_and_policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
     groups_and_policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
     users.put_user_policy(shop, "write", WRITE)

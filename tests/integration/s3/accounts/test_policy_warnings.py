@@ -48,7 +48,9 @@ def stored(bucket, shop):
 
 
 @pytest.mark.parametrize(("method", "path", "field", "warnings"), WAYS)
-def test_rest_refuses_unknown_actions_and_warns_of_absent_keys(api, method, path, field, warnings):
+def test_rest_refuses_unknown_policy_action_and_warns_of_unset_condition_key(
+    api, method, path, field, warnings
+):
     def save(action, **more):
         more |= {"Principal": "*"} if "buckets" in path else {}
         body = {field: json.dumps(document(action, **more))}
@@ -60,7 +62,7 @@ def test_rest_refuses_unknown_actions_and_warns_of_absent_keys(api, method, path
     assert "aws:SourceVpce is never set here" in warning
 
 
-def test_configuration_file_is_refused_with_the_line_and_gets_warnings():
+def test_config_file_policy_errors_give_line_number_and_warnings_are_reported():
     text = "policies:\n  p:\n    policy:\n      Statement:\n        - Effect: Deny\n"
     text += "          Resource: '*'\n          Action: s3:DeleteObjects\n"
     with pytest.raises(BadConfiguration, match=r"(?is)(?=.*line 7).*Did you mean s3:DeleteObject"):
@@ -85,7 +87,7 @@ def test_stored_invalid_policies_do_not_block_other_changes(stored, api, admin_c
     assert HINT in admin_client.post(url, {"document": WRONG.replace("Deny", "Allow")}).text
 
 
-def test_admin_marks_stored_policies_in_lists_and_on_pages(stored, admin_client):
+def test_admin_flags_stored_policies_with_ineffective_statements(stored, admin_client):
     lists = ("access", "s3_s3policy_changelist", "s3_accesskey_changelist")
     for name in (*lists, "buckets"):
         assert "A statement never matches" in admin_client.get(reverse(f"admin:{name}")).text, name

@@ -103,7 +103,7 @@ def run_lifecycle():
     )
 
 
-def test_clients_list_read_and_copy_from_past_view(s3, view):
+def test_clients_list_read_and_copy_from_point_in_time_view(s3, view):
     assert (contents(s3, view), contents(s3)) == (THEN, NOW)
     top = s3.list_objects(Bucket=view, Delimiter="/")
     assert (top["Name"], top["CommonPrefixes"]) == (view, [{"Prefix": "dir/"}])
@@ -115,14 +115,14 @@ def test_clients_list_read_and_copy_from_past_view(s3, view):
     assert contents(s3) == NOW | THEN
 
 
-def test_past_view_uses_cors_rules_of_its_bucket(s3, view, rf):
+def test_point_in_time_view_uses_cors_rules_of_its_bucket(s3, view, rf):
     rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}
     s3.put_bucket_cors(Bucket="photos", CORSConfiguration={"CORSRules": [rule]})
     headers = {"Origin": "https://example.com", "Access-Control-Request-Method": "GET"}
     assert endpoint(rf.options(f"/{view}/b", headers=headers)).status_code == 200
 
 
-def test_key_policy_also_limits_past_view(view):
+def test_access_key_policy_also_limits_point_in_time_view(view):
     s3 = client_of("root", policy=policy(["s3:GetObject", "s3:PutObject", "s3:ListBucket"]))
     assert contents(s3) == NOW
     assert error_of(s3.list_objects, Bucket=view) == "AccessDenied"
@@ -132,7 +132,7 @@ def test_key_policy_also_limits_past_view(view):
         assert error_of(s3.copy_object, **copy) == "AccessDenied"
 
 
-def test_past_view_is_read_only_and_needs_valid_time(s3, view):
+def test_point_in_time_view_is_read_only_and_needs_valid_time(s3, view):
     for call in (s3.put_object, s3.delete_object, s3.create_multipart_upload):
         assert error_of(call, Bucket=view, Key="b") == "AccessDenied"
     assert error_of(s3.delete_bucket, Bucket=view) == "AccessDenied"
@@ -143,7 +143,7 @@ def test_past_view_is_read_only_and_needs_valid_time(s3, view):
     assert contents(s3, "photos--at-00010101-0000") == {}
 
 
-def test_past_view_requires_version_permissions(api, s3, view):
+def test_point_in_time_view_requires_version_permissions(api, s3, view):
     def allow(*actions):
         resources = ["arn:aws:s3:::photos", "arn:aws:s3:::photos/*"]
         statement = {"Effect": "Allow", "Principal": "*", "Action": actions, "Resource": resources}
@@ -164,7 +164,7 @@ def test_past_view_requires_version_permissions(api, s3, view):
     assert contents(s3, view) == THEN
 
 
-def test_owners_key_cannot_destroy_history(api, s3, view, wait):
+def test_bucket_owner_cannot_delete_protected_version_history(api, s3, view, wait):
     every = versions(s3)
     answer = s3.delete_objects(
         Bucket="photos", Delete={"Objects": every}, BypassGovernanceRetention=True
@@ -189,7 +189,7 @@ def test_empty_bucket_with_history_cannot_be_deleted(api, bucket):
     assert error_of(client_of_views().delete_bucket, Bucket="photos") == "AccessDenied"
 
 
-def test_versions_expire_by_time_of_replacement(api, s3, view, wait):
+def test_history_retention_counts_from_time_version_was_replaced(api, s3, view, wait):
     wait(4 * DAY_SECONDS)
     before = versions(s3)
     run_lifecycle()
@@ -220,7 +220,7 @@ def receive(event):
     return applier.apply_batch(batch, applier.Sender(node_id="eu-1", region="eu-west-1"))[0].code
 
 
-def test_another_region_cannot_destroy_history(s3, view, region):
+def test_replicated_deletes_cannot_remove_protected_version_history(s3, view, region):
     copy = from_europe("b", 1, version_id="copy")
     assert receive(copy) == "applied"
     before = versions(s3)
@@ -236,7 +236,7 @@ def test_another_region_cannot_destroy_history(s3, view, region):
         assert s3.head_object(Bucket="photos", Key=key, VersionId="copy")["VersionId"] == "copy"
 
 
-def test_past_view_shows_conflict_winner(s3, region, wait):
+def test_point_in_time_view_shows_conflict_winner(s3, region, wait):
     bucket = selectors.get_bucket("photos")
     resolving.save_strategy(bucket=bucket, kind="custom", resolver="region us-east-1", author="")
     receive(from_europe("same", 1, version_id="m", is_delete_marker=True, context=VectorClock()))

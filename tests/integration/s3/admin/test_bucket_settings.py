@@ -212,7 +212,7 @@ def test_unparsable_policy_can_be_removed(console, bucket):
     assert "cannot read" not in console.post(FORM + "policy", {"text": ""}, follow=True).text
 
 
-def test_former_admin_page_redirects_to_the_buckets_page(console, bucket):
+def test_legacy_bucket_admin_url_redirects_to_bucket_settings(console, bucket):
     former = f"/admin/storage/bucket/{bucket.pk}/change/"
     page = console.get(former, follow=True)
     assert page.redirect_chain == [(f"{PAGE}&rollout=1#tab-replication", 302)]
@@ -223,7 +223,7 @@ def test_former_admin_page_redirects_to_the_buckets_page(console, bucket):
     assert console.get(REST).json()["consistency"] == ""
 
 
-def test_former_admin_page_keeps_its_permissions(client, bucket, django_user_model):
+def test_legacy_bucket_admin_url_enforces_permissions(client, bucket, django_user_model):
     former = f"/admin/storage/bucket/{bucket.pk}/change/"
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     assert client.get(former, follow=True).status_code == 200
@@ -232,7 +232,7 @@ def test_former_admin_page_keeps_its_permissions(client, bucket, django_user_mod
     assert client.get(former).status_code == 403
 
 
-def test_deleted_bucket_shows_its_record_not_its_successor(console, bucket):
+def test_admin_page_of_deleted_bucket_does_not_show_recreated_bucket(console, bucket):
     bucket_writes.delete_bucket(bucket=bucket)
     bucket_writes.create_bucket(name="photos", owner="alice")
     page = console.get(f"/admin/storage/bucket/{bucket.pk}/change/")

@@ -89,7 +89,7 @@ def test_objects_written_after_job_start_are_kept(api, s3, monkeypatch):
     assert [found["Key"] for found in versions_of(s3)] == ["b"]
 
 
-def test_generic_jobs_endpoint_refuses_empty_job(api, s3):
+def test_generic_jobs_endpoint_refuses_bucket_emptying_job(api, s3):
     order = json.dumps({"kind": "empty", "bucket": "photos"})
     answer = api.post("/api/jobs/", order, content_type="application/json")
     assert answer.status_code == 400

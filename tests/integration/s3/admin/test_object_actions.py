@@ -41,7 +41,7 @@ def finish():
     return job
 
 
-def test_move_overwrites_nothing(api, s3):
+def test_move_job_skips_keys_that_exist_at_destination(api, s3):
     start(api, "move", prefix="a/", to_prefix="b/")
     job = finish()
     assert contents(s3) == {"a": "a", "a/2": "a/2", "ab": "ab", "b/1": "a/1", "b/2": "b/2"}
@@ -137,7 +137,7 @@ def test_only_media_are_served_for_previews(console, s3):
         assert "<script>1" not in console.get("/admin/buckets/object/?bucket=photos&key=p.png").text
 
 
-def test_viewer_gets_no_content_and_moves_nothing(client, s3):
+def test_viewer_cannot_download_or_move_objects(client, s3):
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     assert "Preview" not in client.get("/admin/buckets/object/?bucket=photos&key=a").text
     assert client.get("/api/buckets/photos/object/content/zip/").status_code == 403

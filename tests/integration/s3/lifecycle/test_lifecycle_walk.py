@@ -126,7 +126,7 @@ def test_locked_versions_do_not_expire():
     assert [version_id for _, version_id, _ in versions(bucket)] == [current, retained, held]
 
 
-def test_run_stops_at_key_limit_and_next_run_resumes():
+def test_lifecycle_run_stops_at_key_limit_and_next_run_resumes():
     first, second = make("bucket-1", EXPIRES), make("bucket-2", EXPIRES)
     for bucket in (first, second):
         for key in ("a", "b", "c"):
@@ -141,14 +141,14 @@ def test_run_stops_at_key_limit_and_next_run_resumes():
     assert keys(second) == []
 
 
-def test_run_stops_at_its_deadline():
+def test_lifecycle_run_stops_at_its_deadline():
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     assert walk(is_late=lambda: True) == Checkpoint("photos")
     assert keys(bucket) == ["a"]
 
 
-def test_rules_wait_while_writes_are_refused(monkeypatch):
+def test_lifecycle_deletes_nothing_while_writes_are_refused(monkeypatch):
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
 

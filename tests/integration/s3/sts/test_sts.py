@@ -59,7 +59,7 @@ def read_outcome(s3):
     return outcome(s3.get_object, Bucket="photos", Key="cat")
 
 
-def test_roles_and_session_policies_only_narrow(sts):
+def test_roles_and_session_policies_never_add_permissions(sts):
     for asked, expected in [
         ({}, BOTH),
         ({"RoleArn": "arn:xxx:xxx:xxx:xxxx", "PolicyArns": []}, BOTH),
@@ -91,7 +91,7 @@ def test_session_policy_also_limits_bucket_owner(bucket, bucket_policy):
     assert deleted["Errors"][0]["Code"] == "AccessDenied"
 
 
-def test_session_follows_changes_of_its_key_and_groups(sts, key):
+def test_session_permissions_track_changes_to_parent_key_and_groups(sts, key):
     s3 = using(sts.assume_role(**ROLE))
     access_keys.set_access_key_policy(key, READ)
     assert allowed(s3) == {"read"}
@@ -131,7 +131,7 @@ def test_session_expires_and_leaves_the_list(sts, monkeypatch):
 
 
 @pytest.mark.parametrize("path", ["access-keys/SHOP", "s3-users/shop", "s3-users/root"])
-def test_disabling_revokes_sessions_permanently(sts, api, path):
+def test_disabling_user_or_key_revokes_sessions_permanently(sts, api, path):
     s3 = using(sts.assume_role(**ROLE))
     send(api, "patch", "/api/s3-users/root", {"display_name": "Renamed"})
     assert read_outcome(s3) == "ok"
@@ -180,7 +180,7 @@ def test_operator_cannot_end_sessions(client):
         assert client.post(url, {"user": "shop"}).status_code == 403
 
 
-def test_credentials_work_only_as_a_set_and_in_their_region(sts, settings):
+def test_temporary_credentials_need_matching_token_secret_and_region(sts, settings):
     answer, other = sts.assume_role(**ROLE), sts.assume_role(**ROLE)["Credentials"]
 
     assert read_outcome(using(answer, SessionToken=None)) == "InvalidAccessKeyId"
@@ -220,7 +220,7 @@ def test_bad_requests_return_aws_error_codes(sts):
     assert not S3Session.objects.exists()
 
 
-def test_signature_covers_the_parameters(sts):
+def test_tampered_sts_parameter_invalidates_signature(sts):
     def prolong(request, **_):
         request.body = request.body.replace("=900", "=999")
 

@@ -141,7 +141,7 @@ def test_unreferenced_body_is_swept_after_grace_period(store, put):
     assert not bodies.has_body(SHA256)
 
 
-def test_drop_spares_recently_written_body(store, put):
+def test_recently_written_body_is_not_deleted(store, put):
     put()
     assert not body_upkeep.drop(SHA256, older_than=clock.now() - HOUR_SECONDS)
     assert blobs.is_installed(SHA256)
@@ -168,7 +168,7 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
 # --- what only an endpoint can do -------------------------------------------------------------
 
 
-def test_unconfirmed_node_uses_endpoint_read_only(at_endpoint, put):
+def test_unconfirmed_node_never_writes_to_s3_body_store(at_endpoint, put):
     old = put()
     confirmation.mark_unconfirmed()
     new = put("new", DATA[1:])
@@ -338,7 +338,7 @@ def test_file_with_wrong_bytes_is_not_moved_to_endpoint(node, put, place, settin
     assert list(s3_bodies.names()) == []
 
 
-def test_prefix_stays_owned_by_one_node_across_key_changes(at_endpoint, settings):
+def test_body_store_prefix_keeps_its_owner_across_secret_key_rotation(at_endpoint, settings):
     first = settings.SECRET_KEY
 
     def start_with(secret_key, *former):
