@@ -130,7 +130,7 @@ def test_files_are_uploaded_previewed_renamed_downloaded_deleted_and_restored(pa
     assert s3.get_object(Bucket="files", Key="Büro/letter.txt")["Body"].read().startswith(b"Gr")
 
 
-def test_key_lists_buckets_and_reads_only_one(page, s3, world):
+def test_read_only_access_key_lists_all_buckets_but_reads_only_its_own(page, s3, world):
     for name in ("readable", "closed"):
         s3.create_bucket(Bucket=name)
     page.goto("/admin/access/")
@@ -199,7 +199,7 @@ def test_large_bucket_is_emptied_and_deleted(page, s3):
     assert "scratch" not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
 
 
-def test_reports_and_access_logs_have_the_traffic_of_all_nodes(page, s3, world):
+def test_usage_reports_and_access_logs_cover_all_nodes(page, s3, world):
     for name in ("videos", "logs"):
         s3.create_bucket(Bucket=name)
     logging = {"LoggingEnabled": {"TargetBucket": "logs", "TargetPrefix": ""}}

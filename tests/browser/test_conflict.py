@@ -46,7 +46,7 @@ def conflicts(node):
     return bucket
 
 
-def test_conflicting_writes_are_compared(conflicts, open_page):
+def test_conflict_page_shows_diff_of_conflicting_writes(conflicts, open_page):
     page = open_page("/admin/storage/conflictrecord/")
     shoot(page, "conflicts")
     page.get_by_role("link", name="important/q3/figures.txt").click()

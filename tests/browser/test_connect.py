@@ -24,7 +24,9 @@ FOUND = [
 
 
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 390)])
-def test_region_is_tested_and_then_saved(busy_node, open_page, monkeypatch, scheme, width):
+def test_region_form_tests_connection_before_saving(
+    busy_node, open_page, monkeypatch, scheme, width
+):
     monkeypatch.setattr(connection_test, "check_region", lambda *_, **__: FOUND)
     page = open_page("/admin/replication/replicationregion/connect/", scheme=scheme, width=width)
     shoot(page, f"connect-{scheme}")

@@ -45,7 +45,7 @@ def test_refused_upload_stops_at_once_with_reason(copy, open_page):
 
 
 @pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (390, "dark")])
-def test_overview_leads_to_writes_that_exist_only_here(copy, open_page, width, scheme):
+def test_overview_links_to_unreplicated_writes_in_replica_bucket(copy, open_page, width, scheme):
     body = blobs.stage([b"hello"])
     object_writes.put_object(bucket=copy, key="2026/stray.jpg", body=body, headers=ObjectHeaders())
     usage.measure(seconds_max=60)

@@ -126,7 +126,7 @@ def me(visit, world):
     return visit(world.nodes[0])
 
 
-def test_rule_is_created_despite_session_expiry(me, world):
+def test_rule_form_input_survives_session_expiry(me, world):
     me.open("Rules", "(Add|New) .*rule")
     assert me.field("Bucket").input_value() == ""
     for group in ("Names", "Which objects", "How fast"):
@@ -147,7 +147,7 @@ def test_rule_is_created_despite_session_expiry(me, world):
     assert (rule["filter"], rule["rpo_seconds"]) == ({"prefix": "eu/"}, 5400)
 
 
-def test_rule_change_is_found_and_reverted(me, world):
+def test_rule_change_appears_in_audit_log_and_can_be_reverted(me, world):
     world.api(world.nodes[0], "PATCH", "/api/rules/to-eu/", {"bandwidth_bytes_per_second": 2**20})
     me.open("Audit log")
     me.sees("Created rule “to-eu”", "audit")
@@ -252,7 +252,7 @@ def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
     assert world.report["secret_key"] not in me.page.content()
 
 
-def test_colleague_needs_a_second_factor_on_every_node(me, visit, world):
+def test_required_second_factor_applies_on_every_node(me, visit, world):
     first, second, _ = world.nodes
     me.open("People", "(Add|New) .*")
     me.fill({"Username": "vera", "Password": PASSWORD, "Repeat the password": PASSWORD})

@@ -21,7 +21,7 @@ WEST = "eu-west-1"
 
 
 @pytest.mark.parametrize("is_standby", [False, True])
-def test_page_shows_the_roles_and_the_age_of_the_report(node, open_page, monkeypatch, is_standby):
+def test_failover_page_shows_region_roles_and_report_age(node, open_page, monkeypatch, is_standby):
     monkeypatch.setattr(report_exchange, "partners", lambda: [WEST])
     region_writes.save_region(name=WEST, endpoints=["127.0.0.1:9"], pairing_key="k" * 32)
     for name in ("invoices", "tmp-scratch"):

@@ -28,7 +28,7 @@ def add_target_and_remove_its_token(page, check):
     assert not targets.get("long" * 15).sealed_token
 
 
-def test_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page):
+def test_notifications_page_adds_target_and_rule_and_shows_failure(busy_node, open_page):
     page = open_page("/admin/notifications/", is_judged=True)
 
     def check(name):

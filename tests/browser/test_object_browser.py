@@ -129,7 +129,7 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
     assert b"".join(bodies.open_body(entry)) == b"other"
 
 
-def test_html_from_bucket_cannot_act_in_admin(photos, open_page):
+def test_uploaded_html_cannot_call_admin_api(photos, open_page):
     reads = "<p id=found></p><script>fetch('/api/buckets/').then(a=>a.text()).catch(e=>'refused')"
     put(
         photos,

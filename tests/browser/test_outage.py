@@ -8,7 +8,7 @@ pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.ti
 
 
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 390)])
-def test_outage_result_follows_selected_failures(busy_node, open_page, scheme, width):
+def test_outage_simulation_updates_when_failures_are_selected(busy_node, open_page, scheme, width):
     page = open_page("/admin/outage/", scheme=scheme, width=width)
     page.locator(".gone label", has_text="node-2").click()
     page.locator("#outcome .verdict").wait_for()

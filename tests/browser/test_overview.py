@@ -81,7 +81,7 @@ def past(busy_node):
     NodeSample.objects.bulk_create(whole)
 
 
-def test_busy_overview_shows_problems_and_last_hour_chart(work, past, open_page):
+def test_overview_shows_problems_and_chart_of_last_hour(work, past, open_page):
     page = open_page(height=1000)
     assert "node-3 has not answered since" in page.locator("#verdict").inner_text()
     assert page.locator("svg.chart path").count() == 3
@@ -103,7 +103,7 @@ def test_new_node_shows_the_first_steps(node, open_page):
     shoot(page, "overview-empty")
 
 
-def test_link_is_paused_and_resumed_without_leaving_page(busy_node, open_page):
+def test_replication_link_is_paused_and_resumed_without_page_reload(busy_node, open_page):
     page = open_page()
     row = page.locator("[data-fragment=links] tr", has_text="node-2")
     row.get_by_role("button", name="Pause").click()
@@ -129,7 +129,7 @@ def test_overview_refreshes_unless_frozen(busy_node, open_page):
     refused.wait_for(state="detached")
 
 
-def test_saturated_bandwidth_limit_is_lifted_from_headline(busy_node, open_page):
+def test_overview_headline_offers_to_suspend_saturated_bandwidth_limit(busy_node, open_page):
     Delivery.objects.all().delete()
     Lane.objects.filter(destination="node-3").delete()
     Node.objects.filter(node_id="node-3").delete()

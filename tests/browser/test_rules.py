@@ -145,7 +145,7 @@ def test_rule_form_fits_phone_width(rule, open_page):
     assert overflow(page) <= 0
 
 
-def test_hours_are_chosen_by_dragging_over_the_week(busy_node, open_page):
+def test_rule_schedule_is_set_by_dragging_over_week_grid(busy_node, open_page):
     page = open_page("/admin/replication/bucketreplicationconfig/add/", width=1440)
     page.locator("summary", has_text="How fast").click()
     page.get_by_label("Thu 12:00").drag_to(page.get_by_label("Tue 09:00"))

@@ -37,7 +37,7 @@ def traced(busy_node):
     return busy_node
 
 
-def test_key_is_traced_from_the_form(traced, open_page):
+def test_trace_form_shows_where_object_is_stored(traced, open_page):
     page = open_page("/admin/trace/")
     shoot(page, "trace-empty")
     page.fill("input[name=bucket]", "photos")
@@ -67,7 +67,7 @@ def test_copy_button_starts_copy_job_for_object(traced, open_page):
     assert CopyJob.objects.get(kind="object").key == "a/1.jpg"
 
 
-def test_failures_are_shown_by_cause(busy_node, open_page):
+def test_replication_failures_are_grouped_by_cause(busy_node, open_page):
     Delivery.objects.update(cause="config_error")
     Lane.objects.filter(destination="node-3").update(cursor=40)
     page = open_page("/admin/events/")
@@ -84,7 +84,7 @@ def test_failures_are_shown_by_cause(busy_node, open_page):
         assert overflow(page) <= 0
 
 
-def test_failure_group_is_skipped_with_reason(busy_node, open_page):
+def test_skipping_failed_deliveries_requires_reason(busy_node, open_page):
     page = open_page("/admin/events/")
     page.get_by_role("link", name="Show them").first.click()
     page.get_by_role("button", name="Give up all 2").click()

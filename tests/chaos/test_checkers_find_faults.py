@@ -28,7 +28,7 @@ def partition_and_heal(experiment):
 
 
 @pytest.mark.parametrize("mutant", FOUND_BY)
-def test_checkers_detect_deliberately_broken_node(run, mutant):
+def test_consistency_checkers_detect_deliberately_broken_node(run, mutant):
     with run("quorum", mutant=mutant, load={"weights": (45, 30, 20, 5)}) as experiment:
         partition_and_heal(experiment)
         experiment.show()
@@ -37,7 +37,7 @@ def test_checkers_detect_deliberately_broken_node(run, mutant):
     assert any(words in str(caught.value) for words in FOUND_BY[mutant]), str(caught.value)
 
 
-def test_checkers_pass_without_faults(run):
+def test_consistency_checkers_pass_on_correct_nodes(run):
     with run("quorum") as experiment:
         partition_and_heal(experiment)
         experiment.converge()

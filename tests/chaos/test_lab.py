@@ -18,7 +18,7 @@ def network():
     made.down()
 
 
-def test_clients_reach_lab_network(network):
+def test_clients_can_reach_simulated_network(network):
     found = []
 
     def call():

@@ -85,7 +85,7 @@ def test_new_disk_recovers_all_confirmed_writes(run):
         }
 
 
-def test_new_disk_waits_for_only_node_with_confirmed_writes(run):
+def test_node_with_new_disk_waits_for_sole_holder_of_confirmed_writes(run):
     experiment = run("quorum", settings=NO_HELP)
     cluster, bucket = experiment.cluster, experiment.buckets[0]
     lose_the_disk_that_wrote(cluster, bucket)

@@ -68,7 +68,7 @@ def keys_lost_in_power_cut(node, disk, shim):
 
 
 @pytest.mark.parametrize("mutant", ["", "reads-before-the-sync", "never-syncs"])
-def test_visible_writes_survive_power_loss_unless_node_is_mutated(tmp_path, mutant):
+def test_power_loss_drops_visible_writes_only_on_deliberately_broken_node(tmp_path, mutant):
     disk = Disk(tmp_path / "disk.img", tmp_path / "data")
     shim = Shim(tmp_path / "control", build(tmp_path))
     settings = shim.env() | {"RS3GW_WEB_PROCESSES": "2", "RS3GW_INIT_BUCKETS": BUCKET}

@@ -21,7 +21,7 @@ def _case(entry):
 
 
 @pytest.mark.parametrize("entry", [_case(entry) for entry in ROSTER])
-def test_client_behaves_as_documented(node, entry):
+def test_s3_client_results_match_compatibility_page(node, entry):
     result = matrix.run_client(entry, node)
 
     assert not result.failed, f"{report.line(result)}\n{result.stderr[-4000:]}"

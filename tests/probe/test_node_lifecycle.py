@@ -84,7 +84,7 @@ def _unready(node):
     return (answer.status_code, answer.text) if answer.status_code == 503 else None
 
 
-def test_node_with_an_empty_disk_is_filled_before_it_counts(region, nodes):
+def test_node_with_replaced_disk_recovers_all_objects_and_rejoins(region, nodes):
     other, victim = nodes[0], nodes[2]
     region.s3(other).create_bucket(Bucket="replaced")
     bodies = {f"{i:02}": body_of(f"replaced {i}", LARGE_BYTES) for i in range(20)}

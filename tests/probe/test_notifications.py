@@ -39,7 +39,7 @@ def sizes(hook):
     return [record["s3"]["object"]["size"] for record in hook.records]
 
 
-def test_mc_adds_lists_and_removes_rules(cluster, east, bucket, hook, tmp_path):
+def test_mc_adds_lists_and_removes_notification_rules(cluster, east, bucket, hook, tmp_path):
     alias = {"url": east[0]["s3_url"], "api": "s3v4", "path": "on"}
     alias |= {"accessKey": cluster.report["access_key"], "secretKey": cluster.report["secret_key"]}
     (tmp_path / "config.json").write_text(json.dumps({"version": "10", "aliases": {"n": alias}}))
@@ -63,7 +63,7 @@ def test_mc_adds_lists_and_removes_rules(cluster, east, bucket, hook, tmp_path):
     assert arn not in mc("ls")
 
 
-def test_command_line_changes_a_target(cluster, east, bucket, hook):
+def test_cli_updates_notification_target(cluster, east, bucket, hook):
     login = {"username": cluster.report["admin_user"], "password": cluster.report["admin_password"]}
     token = requests.post(f"{east[0]['s3_url']}/api/token/", json=login, timeout=60).json()["token"]
     env = os.environ | {"RS3GW_URL": east[0]["s3_url"], "RS3GW_TOKEN": token}
@@ -72,7 +72,7 @@ def test_command_line_changes_a_target(cluster, east, bucket, hook):
         assert "paused" in subprocess.check_output(command, env=env, text=True, timeout=60)
 
 
-def test_each_region_reports_a_copied_object_once(cluster, east, west, bucket, hook):
+def test_replicated_object_causes_one_notification_per_region(cluster, east, west, bucket, hook):
     copying = {"name": bucket, "bucket": bucket, "region": "eu-west-1"}
     cluster.api(east[0], "POST", "/api/rules/", copying)
     here, there = cluster.s3(east[0]), cluster.s3(west)
@@ -169,7 +169,7 @@ def test_async_object_is_readable_on_every_node_when_its_event_arrives(pair):
 
 
 @pytest.mark.long
-def test_member_that_missed_a_rule_sends_the_events_of_its_writes(pair):
+def test_node_that_gets_notification_rule_late_still_notifies_of_its_writes(pair):
     nodes = first, second = pair.in_region("us-east-1")
     clients = [pair.s3(node) for node in nodes]
     clients[0].create_bucket(Bucket="missed")

@@ -16,7 +16,9 @@ EARLIER = "319fd02"
 
 
 @pytest.mark.long
-def test_backup_of_earlier_release_opens_and_cleans_up(tmp_path, tmp_path_factory):
+def test_backup_of_earlier_release_is_served_temporarily_and_leaves_no_files(
+    tmp_path, tmp_path_factory
+):
     key, file, body = tmp_path / "key", tmp_path / "file", body_of("cat", 200_000)
     key.write_text("only for this test, and long enough")
     earlier = code_of(EARLIER, tmp_path_factory.mktemp("earlier"))

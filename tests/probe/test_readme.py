@@ -41,7 +41,7 @@ def wait_until_green(demo, node):
         )
 
 
-def test_both_regions_have_the_samples_and_a_green_overview(demo):
+def test_demo_regions_have_sample_data_and_healthy_overview(demo):
     assert "not confirmed" not in demo.output
     for node in (demo.node("us-east-1-1"), demo.node("eu-west-1-1")):
         assert {row["Name"] for row in demo.s3(node).list_buckets()["Buckets"]} >= SAMPLES
@@ -56,7 +56,7 @@ def test_both_regions_have_the_samples_and_a_green_overview(demo):
     assert (len(versions["Versions"]), len(versions["DeleteMarkers"])) == (4, 1)
 
 
-def test_writes_keep_arriving_from_the_other_region(demo):
+def test_demo_continuously_replicates_writes_in_both_directions(demo):
     wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-sensors")
     wait_for_a_write(demo, demo.node("us-east-1-1"), "sample-orders")
 
@@ -95,12 +95,12 @@ def test_commands_of_the_readme_work_as_written(demo):
 
 
 @pytest.mark.long
-def test_drill_passes(demo):
+def test_demo_passes_failover_drill(demo):
     assert "passed" in demo.shell("source .demo/activate\nrs3gw drill")
 
 
 @pytest.mark.long
-def test_writes_continue_without_the_first_node(demo):
+def test_demo_writes_continue_after_first_node_is_killed(demo):
     demo.kill("us-east-1-1")
     wait_for_a_write(demo, demo.node("us-east-1-2"), "sample-sensors")
 

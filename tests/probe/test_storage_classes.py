@@ -227,7 +227,7 @@ def test_objects_survive_node_freeze_during_transition(clusters, minio, total, c
 
 
 @pytest.mark.slow
-def test_other_features_read_transitioned_objects(clusters, minio):
+def test_transitioned_objects_can_be_replicated_copied_and_restored(clusters, minio):
     cluster = clusters.get(topology="us-east-1:1,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
     [s3], [node], bucket = site.clients, site.nodes, B["Bucket"]

@@ -9,7 +9,7 @@ US, EU = "us-east-1", "eu-west-1"
 SECONDS = 60
 
 
-def test_overview_covers_region_and_counts_writes_at_copy(clusters):
+def test_overview_aggregates_all_nodes_and_counts_writes_to_replica_bucket(clusters):
     settings = {"RS3GW_WEB_PROCESSES": "2"}
     cluster = clusters.get(topology=f"{US}:2,{EU}:1", mode="async", settings=settings)
     cluster.wait_healthy()

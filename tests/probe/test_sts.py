@@ -76,7 +76,7 @@ def token_file(provider, tmp_path):
     return path
 
 
-def test_credentials_work_on_another_node_without_replication_until_ended(region, token_file):
+def test_sts_credentials_work_on_other_node_without_replication_until_revoked(region, token_file):
     first, second = region.nodes
     region.steer_lanes(first, "pause")
     exchange = client("sts", first, {}).assume_role_with_web_identity
@@ -140,7 +140,7 @@ def test_mc_uploads_in_signed_chunks(region, token_file, tmp_path):
     assert region.s3(second).get_object(Bucket="photos", Key="large")["Body"].read() == body
 
 
-def test_access_token_adds_the_claims_of_its_own_subject(region, provider):
+def test_oidc_access_token_adds_claims_only_if_subject_matches_id_token(region, provider):
     asked = {
         "Action": "AssumeRoleWithWebIdentity",
         "WebIdentityToken": provider.tokens("8")["id_token"],

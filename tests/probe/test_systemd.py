@@ -59,7 +59,7 @@ class Machine:
             return subprocess.Popen(self.words(*command), stdout=log, stderr=log)
 
 
-def test_installed_services_run_node_that_root_commands_manage(tmp_path):
+def test_systemd_services_run_node_and_root_can_manage_it(tmp_path):
     assert os.geteuid() == 0, "services are installed by root: run this test as root"
     machine = Machine(tmp_path / "machine")
     said = machine.rs3gw("systemd", "--install")

@@ -107,7 +107,7 @@ def test_new_bucket_reports_settings_as_unset(s3, bucket):
 
 
 @pytest.mark.parametrize("name", SETTINGS)
-def test_setting_round_trips_until_deleted(s3, bucket, name):
+def test_bucket_setting_can_be_put_read_and_deleted(s3, bucket, name):
     argument, document = SETTINGS[name]
     call = f"get_bucket_{name}"
     getattr(s3, f"put_bucket_{name}")(Bucket=bucket, **{argument: document})

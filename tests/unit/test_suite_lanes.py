@@ -41,13 +41,13 @@ def test_make_test_leaves_out_marked_tests(marker):
     assert not any(runs(lane, file, [marker]) for lane in lanes.TEST for file in FILES)
 
 
-def test_unmarked_test_cannot_use_a_program_in_make_test(monkeypatch):
+def test_unmarked_test_cannot_run_external_program_under_make_test(monkeypatch):
     monkeypatch.setenv(programs.FORBIDDEN, "1")
     with pytest.raises(AssertionError, match="needs"):
         programs.program("sh")
 
 
-def test_results_have_the_status_and_the_counts_of_each_lane(tmp_path):
+def test_suite_runner_reports_status_and_counts_per_lane(tmp_path):
     def lane(name, line, status):
         return lanes.Lane(
             name, (sys.executable, "-Sc", f"print({line!r}); raise SystemExit({status})")

@@ -83,7 +83,7 @@ def reference_notifications(rule, values):
 
 
 @given(RULES, VALUES)
-def test_notifications_match_reference_model_and_preview(rule, values):
+def test_alert_notifications_match_reference_model_and_preview(rule, values):
     rule = replace(rule, repeat_seconds=0.0)
     expected = reference_notifications(rule, values)
     taken = [
@@ -129,7 +129,7 @@ def test_message_ids_are_unique_and_stable_across_restart(rule, values):
 
 
 @given(RULES, VALUES)
-def test_higher_threshold_never_fires_for_longer(rule, values):
+def test_higher_alert_threshold_never_increases_firing_time(rule, values):
     def seconds(threshold):
         now = START + len(values) * TICK
         found = firing_episodes(

@@ -13,7 +13,7 @@ stamps = st.integers(0, 2**62)
 
 
 @given(clocks, clocks, clocks)
-def test_merge_is_a_join(a, b, c):
+def test_vector_clock_merge_is_commutative_associative_and_idempotent(a, b, c):
     assert a.merge(b) == b.merge(a)
     assert a.merge(b).merge(c) == a.merge(b.merge(c))
     assert a.merge(a) == a
@@ -21,13 +21,13 @@ def test_merge_is_a_join(a, b, c):
 
 
 @given(clocks, clocks, clocks)
-def test_merge_is_least_upper_bound(a, b, c):
+def test_vector_clock_merge_is_least_upper_bound(a, b, c):
     if c.dominates(a) and c.dominates(b):
         assert c.dominates(a.merge(b))
 
 
 @given(clocks, clocks)
-def test_compare_agrees_with_the_set_of_events_seen(a, b):
+def test_vector_clock_order_matches_inclusion_of_event_sets(a, b):
     def events(clock):
         return {(actor, n) for actor, seq in clock.items() for n in range(1, seq + 1)}
 
@@ -49,7 +49,7 @@ def test_equal_clocks_are_equal_as_dict_keys(a, b):
 
 
 @given(clocks, st.integers(1, 4))
-def test_increment_advances_one_writer_by_one(clock, actor):
+def test_vector_clock_increment_advances_one_writer_by_one(clock, actor):
     after = clock.increment(actor)
     assert after.compare(clock) == Causality.AFTER
     assert after[actor] == clock.get(actor, 0) + 1
@@ -70,17 +70,17 @@ def test_hybrid_time_is_monotonic(last, remote, now_ms):
 
 
 @given(stamps, stamps, times_ms)
-def test_hybrid_time_stays_within_a_step_of_the_largest_time_seen(last, remote, now_ms):
+def test_hybrid_clock_exceeds_largest_observed_time_by_at_most_one_tick(last, remote, now_ms):
     ceiling = max(hlc.pack(now_ms), last + 1, remote + 1)
     assert hlc.observe(last, remote, now_ms) == ceiling
     assert hlc.tick(last, now_ms) <= ceiling
 
 
 @given(times_ms, times_ms)
-def test_drift_is_the_distance_in_milliseconds(remote_ms, now_ms):
+def test_clock_drift_is_remote_minus_local_time_in_milliseconds(remote_ms, now_ms):
     assert hlc.drift_ms(hlc.pack(remote_ms, 7), now_ms) == remote_ms - now_ms
 
 
 @given(st.dictionaries(st.integers(), st.integers(1)).map(VectorClock))
-def test_clock_text_matches_canonical_json_of_index(clock):
+def test_vector_clock_text_equals_its_canonical_json(clock):
     assert clock.to_text() == row_sums.dump(clock.to_json())

@@ -68,7 +68,7 @@ def documents(draw):
 @settings(max_examples=100)
 @given(documents() | VALUES)
 @example({"rules": {"r": {**SOUND["rules"][1], "transforms": [{"kind": []}]}}})
-def test_any_document_is_read_or_refused_with_a_reason(document):
+def test_arbitrary_config_document_parses_or_is_refused_with_reason(document):
     try:
         read_document(document, KINDS)
     except BadConfiguration as error:
@@ -76,7 +76,7 @@ def test_any_document_is_read_or_refused_with_a_reason(document):
         assert all(line.isprintable() for line in error.message.splitlines())
 
 
-def test_values_that_are_too_deep_are_refused():
+def test_too_deeply_nested_config_value_is_refused():
     deep = reduce(lambda inner, _: {"a": inner}, range(3000), {})
 
     with pytest.raises(BadConfiguration, match="nested too deeply"):

@@ -31,7 +31,7 @@ def malformed(text):
 
 
 @given(IDS)
-def test_id_of_allowed_characters_is_valid_except_dot_segments(user_id):
+def test_user_id_of_allowed_characters_is_valid_except_dot_segments(user_id):
     assert (checks.user_id_problem(user_id) == "") == (user_id not in {".", ".."})
 
 
@@ -43,7 +43,7 @@ def test_id_with_disallowed_character_is_refused(before, strange, after):
 
 
 @given(IDS)
-def test_valid_id_needs_no_url_escaping(user_id):
+def test_valid_user_id_needs_no_url_escaping(user_id):
     path = f"/api/s3-users/{quote(user_id, safe='@=+')}/"
 
     assert urlsplit(path).path == path

@@ -16,7 +16,7 @@ DELIMITER = re.compile(rb"\r\n--b0(--|[ \t]{0,16}\r\n)")
 
 
 @given(PIECES.map(b"".join), st.lists(st.integers(1, 9), min_size=1, max_size=5))
-def test_form_file_is_independent_of_read_sizes(content, steps):
+def test_form_upload_parses_identically_for_any_read_size(content, steps):
     assume(DELIMITER.search(b"\r\n" + content + b"\r\n--b0--").end() == len(content) + 10)
     head = b"--b0\r\nContent-Disposition: form-data; name="
     body = head + b"key\r\n\r\nk\r\n" + head + b"file\r\n\r\n" + content + b"\r\n--b0--"

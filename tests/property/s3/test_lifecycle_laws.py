@@ -72,7 +72,7 @@ def decide(rules, history):
 
 
 @given(RULES, histories())
-def test_disabled_rule_never_acts(rules, history):
+def test_disabled_lifecycle_rule_has_no_effect(rules, history):
     disabled = [replace(rule, is_enabled=False) for rule in rules]
     assert decide(disabled, history) == []
     assert not should_abort_upload(
@@ -100,7 +100,7 @@ def targets(found):
 
 
 @given(RULES, histories(), st.integers(0, 5))
-def test_adding_days_never_expires_anything_earlier(rules, history, days):
+def test_increasing_lifecycle_days_never_expires_anything_earlier(rules, history, days):
     patient = [delayed_rule(rule, days) for rule in rules]
     assert targets(decide(patient, history)) <= targets(decide(rules, history))
     now, day_seconds = history[1:]

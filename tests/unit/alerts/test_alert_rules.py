@@ -53,7 +53,7 @@ def steps_of(node, up, *, states=(), now=1000.0, dead="node-3"):
     return evaluate_rules(known, now)
 
 
-def test_one_live_node_reports_dead_node_and_successor_does_not_repeat():
+def test_dead_node_alert_is_sent_by_one_node_and_not_repeated_after_takeover():
     assert steps_of("node-2", ["node-1", "node-2"]) == []
     [step] = steps_of("node-1", ["node-1", "node-2"])
     assert (step.notification, step.state.about) == (Notification.FIRES, "node-3")

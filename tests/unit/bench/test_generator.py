@@ -52,7 +52,7 @@ def _answer(connection, answer):
 
 
 @pytest.mark.parametrize("answer", [PLAIN, CHUNKED, CLOSING])
-def test_every_response_is_counted_once(serve, answer):
+def test_load_generator_counts_every_response_once(serve, answer):
     result = generator.run(serve(answer), generator.Load([[REQUEST] * 3, [REQUEST] * 2, [REQUEST]]))
     assert (result.answers, result.failures) == ([3, 2, 1], 0)
 

@@ -14,7 +14,7 @@ def test_number_is_rounded_to_significant_digits(value, text):
     assert report.number(value) == text
 
 
-def test_ratio_above_one_means_that_the_node_is_better():
+def test_benchmark_ratio_exceeds_one_when_rs3gw_outperforms_other_server():
     servers = {
         "node": {"GET 4 KiB": Figure(200.0, 2.0, 0.05)},
         "slower": {"GET 4 KiB": Figure(100.0, 6.0, 0.05)},
@@ -24,7 +24,7 @@ def test_ratio_above_one_means_that_the_node_is_better():
     assert busy == "| GET 4 KiB | 2.00 ms | 6.00 (3.00) |"
 
 
-def test_server_with_failed_requests_shows_errors_instead_of_figure():
+def test_benchmark_report_shows_errors_for_server_with_failed_requests():
     servers = {"node": {"DELETE": Figure(200.0, 2.0, 0.05)}, "broken": {}}
     for text in report.requests(servers).split("\n\n"):
         assert "| errors |" in text

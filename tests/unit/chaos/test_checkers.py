@@ -33,35 +33,35 @@ def finals(history, value, *, is_strong):
 
 class TestFinals:
     @pytest.mark.parametrize("is_strong", [True, False])
-    def test_last_write_as_final_value_passes(self, is_strong):
+    def test_checker_accepts_last_write_as_final_value(self, is_strong):
         history = [put("v1", 0, 0, 1), put("v2", 0, 2, 3)]
         assert finals(history, "v2", is_strong=is_strong) == []
 
     @pytest.mark.parametrize("is_strong", [True, False])
-    def test_missing_write_is_reported_as_lost(self, is_strong):
+    def test_checker_reports_missing_write_as_lost(self, is_strong):
         broken = finals([put("v1", 0, 0, 1)], "", is_strong=is_strong)
         assert len(broken) == 3
         assert all(text.startswith("lost:") for text in broken)
 
     @pytest.mark.parametrize("is_strong", [True, False])
-    def test_older_write_of_same_node_is_reported_as_lost_update(self, is_strong):
+    def test_checker_reports_overwritten_final_value_as_lost_update(self, is_strong):
         history = [put("v1", 0, 0, 1), put("v2", 0, 2, 3)]
         broken = finals(history, "v1", is_strong=is_strong)
         assert broken[0].startswith("lost update:")
 
     @pytest.mark.parametrize("is_strong", [True, False])
-    def test_resurrected_value_is_reported(self, is_strong):
+    def test_checker_reports_deleted_value_that_reappears(self, is_strong):
         history = [put("v1", 0, 0, 1), delete(0, 2, 3)]
         broken = finals(history, "v1", is_strong=is_strong)
         assert broken[0].startswith("came back:")
         assert finals(history, "", is_strong=is_strong) == []
 
-    def test_async_mode_orders_only_causally_related_writes(self):
+    def test_checker_orders_only_causally_related_writes_in_async_mode(self):
         history = [put("v1", 0, 0, 1), put("v2", 1, 2, 3)]
         assert finals(history, "v1", is_strong=False) == []
         assert finals(history, "v1", is_strong=True) != []
 
-    def test_served_read_creates_causal_dependency(self):
+    def test_checker_treats_read_as_causal_dependency(self):
         history = [put("v1", 0, 0, 1), read("v1", 1, 2, 3), put("v2", 1, 4, 5)]
         assert finals(history, "v1", is_strong=False) != []
         assert finals(history, "v2", is_strong=False) == []
@@ -73,27 +73,27 @@ class TestFinals:
         ]  # fmt: skip
         assert finals(history, "v1", is_strong=False)[0].startswith("came back:")
 
-    def test_either_concurrent_write_may_win(self):
+    def test_checker_accepts_either_concurrent_write_as_winner(self):
         history = [put("v1", 0, 0, 5), put("v2", 1, 1, 4)]
         for value in ("v1", "v2"):
             assert finals(history, value, is_strong=True) == []
         assert finals(history, "", is_strong=True) != []
 
-    def test_indeterminate_write_may_or_may_not_apply(self):
+    def test_checker_accepts_indeterminate_write_as_applied_or_not(self):
         history = [put("v1", 0, 0, 1), put("v2", 0, 2, 3, outcome=UNKNOWN)]
         for value in ("v1", "v2"):
             assert finals(history, value, is_strong=True) == []
 
-    def test_superseded_indeterminate_write_cannot_win(self):
+    def test_checker_lets_indeterminate_write_win_but_not_overwritten_confirmed_one(self):
         history = [put("v1", 0, 0, 1, outcome=UNKNOWN), put("v2", 0, 2, 3), put("v3", 0, 4, 5)]
         assert finals(history, "v2", is_strong=True) != []
         assert finals(history, "v1", is_strong=True) == []
 
-    def test_refused_write_cannot_explain_final_state(self):
+    def test_checker_reports_final_state_caused_by_refused_delete(self):
         history = [put("v1", 0, 0, 1), delete(0, 2, 3, outcome=FAILED)]
         assert finals(history, "", is_strong=True) != []
 
-    def test_lost_disk_makes_its_acknowledgements_uncertain(self):
+    def test_checker_treats_writes_acknowledged_by_lost_disk_as_indeterminate(self):
         history = [put("v1", 0, 0, 1), put("v2", 1, 0, 1)]
         assert finals(doubted(history, 0), "v2", is_strong=False) == []
         assert finals(doubted(history, 0), "", is_strong=False) != []
@@ -117,10 +117,10 @@ class TestAgreement:
     def test_diverging_node_is_reported(self, other):
         assert nodes_agree([shows(0, "v1"), shows(1, "v1"), other]) != []
 
-    def test_key_that_is_listed_must_be_readable(self):
+    def test_checker_reports_listed_but_unreadable_key(self):
         assert nodes_agree([shows(0, "v1", note="404")]) != []
 
-    def test_version_lists_must_match_in_order(self):
+    def test_checker_reports_version_lists_that_differ_between_nodes(self):
         assert nodes_agree([shows_versions(0, "a", "b"), shows_versions(1, "b", "a")]) != []
         assert nodes_agree([shows_versions(0, "a", "b"), shows_versions(1, "a")]) != []
 
@@ -128,7 +128,7 @@ class TestAgreement:
 class TestMajority:
     history = (put("v1", 0, 0, 1), put("v2", 1, 2, 3))
 
-    def test_minority_may_lack_a_write(self):
+    def test_checker_accepts_write_missing_on_minority(self):
         shown = [shows(0, "v2"), shows(1, "v2"), shows(2, "v1")]
         assert enough_nodes_have_it(self.history, shown, missing_max=1) == []
 
@@ -140,10 +140,10 @@ class TestMajority:
         shown = [shows(0, "v2"), shows(1, "v2"), shows(2, "v1")]
         assert enough_nodes_have_it(self.history, shown, missing_max=0) != []
 
-    def test_later_write_satisfies_durability_of_earlier_one(self):
+    def test_durability_check_accepts_write_replaced_by_later_one(self):
         assert enough_nodes_have_it(self.history, everywhere("v2"), missing_max=0) == []
 
-    def test_deleted_value_on_majority_is_reported(self):
+    def test_checker_reports_deleted_value_still_present_on_majority(self):
         history = [put("v1", 0, 0, 1), delete(0, 2, 3)]
         shown = [shows(0), shows(1, "v1"), shows(2, "v1")]
         assert enough_nodes_have_it(history, shown, missing_max=1) != []
@@ -167,22 +167,22 @@ class TestReads:
         assert reads_go_forward(history, is_strong=True) == []
         assert reads_go_forward(history, is_strong=True, is_global=True) != []
 
-    def test_in_flight_delete_explains_missing_key(self):
+    def test_checker_accepts_missing_key_during_concurrent_delete(self):
         history = [put("v1", 0, 0, 1), delete(1, 2, 9), read("", 0, 3, 4)]
         assert reads_go_forward(history, is_strong=False) == []
 
-    def test_later_delete_does_not_explain_missing_key(self):
+    def test_checker_reports_key_missing_before_its_delete_began(self):
         history = [put("v1", 0, 0, 1), read("", 0, 2, 3), delete(1, 4, 5)]
         assert reads_go_forward(history, is_strong=False) != []
 
-    def test_body_matching_no_write_is_reported(self):
+    def test_checker_reports_body_that_was_never_written(self):
         assert bodies_certify([read("v1", 0, 0, 1)]) == []
         assert bodies_certify([read("", 0, 0, 1, note="9 bytes")]) != []
 
 
 class TestRefused:
     @pytest.mark.parametrize("evidence", ["a read", "the end"])
-    def test_visible_refused_write_is_reported(self, evidence):
+    def test_checker_reports_refused_write_that_became_visible(self, evidence):
         history = [put("v1", 0, 0, 1, outcome=FAILED, status=503)]
         seen = [read("v1", 1, 2, 3)] if evidence == "a read" else []
         shown = [] if seen else everywhere("v1")
@@ -191,7 +191,7 @@ class TestRefused:
 
 
 class TestVersions:
-    def test_one_version_per_write_passes(self):
+    def test_checker_accepts_one_version_per_write(self):
         history = [put("v1", 0, 0, 1, version="a"), put("v2", 0, 2, 3, version="b")]
         assert versions_are_made_once(history, [shows_versions(0, "b", "a")]) == []
 
@@ -204,7 +204,7 @@ class TestVersions:
         history = [put("v1", 0, 0, 1, version="a")]
         assert versions_are_made_once(history, [shows_versions(0)]) != []
 
-    def test_indeterminate_write_explains_at_most_one_version(self):
+    def test_checker_allows_at_most_one_version_per_indeterminate_write(self):
         history = [put("v1", 0, 0, 1, outcome=UNKNOWN)]
         assert versions_are_made_once(history, [shows_versions(0, "a")]) == []
         assert versions_are_made_once(history, [shows_versions(0, "a", "b")]) != []
@@ -213,24 +213,24 @@ class TestVersions:
 class TestTables:
     refused = put("v1", 0, 1, 2, outcome=FAILED, status=503)
 
-    def test_all_refused_fails_on_accepted_write(self):
+    def test_all_refused_check_fails_if_a_write_was_accepted(self):
         assert all_refused([self.refused], [0], 0, 9) == []
         assert all_refused([self.refused, put("v2", 0, 3, 4)], [0], 0, 9) != []
         assert all_refused([put("v2", 0, 3, 4, outcome=UNKNOWN, status=503)], [0], 0, 9) != []
 
-    def test_all_accepted_fails_on_refused_write(self):
+    def test_all_accepted_check_fails_if_a_write_was_refused(self):
         assert all_accepted([put("v2", 0, 3, 4)], [0], 0, 9) == []
         assert all_accepted([self.refused], [0], 0, 9) != []
 
     @pytest.mark.parametrize("holds", [all_refused, all_accepted, all_read])
-    def test_checks_fail_for_node_without_requests(self, holds):
+    def test_availability_checks_fail_for_node_that_got_no_requests(self, holds):
         assert holds([], [0], 0, 9) != []
 
     def test_failed_reads_are_reported(self):
         assert all_read([read("v1", 0, 1, 2)], [0], 0, 9) == []
         assert all_read([read("v1", 0, 1, 2, outcome=FAILED)], [0], 0, 9) != []
 
-    def test_unreachable_body_passes_only_when_allowed(self):
+    def test_read_check_accepts_unreachable_body_only_when_allowed(self):
         far = read("", 0, 1, 2, outcome=FAILED, status=503, note=BODY_OUT_OF_REACH)
         assert all_read([far], [0], 0, 9) != []
         assert all_read([far], [0], 0, 9, lacks_bodies=True) == []

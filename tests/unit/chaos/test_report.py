@@ -18,14 +18,14 @@ def figures(scenario, mode, gap_seconds):
     return Figures(scenario, mode, gap_seconds=gap_seconds)
 
 
-def test_row_shows_the_longest_pause_of_each_mode():
+def test_chaos_report_shows_longest_write_pause_per_consistency_mode():
     runs = [figures("a disk is full", mode, s) for mode, s in (("sync", 1), ("async", 4))]
     text = table([*runs, figures("a disk is full", "async", 2)])
     assert text.splitlines() == [*HEAD, "| a disk is full | - | 4.0 s | - | 1.0 s | - |"]
     assert merged("", text) == text
 
 
-def test_partial_run_replaces_its_own_rows_and_keeps_the_others():
+def test_partial_chaos_run_updates_only_its_own_report_rows():
     first = table([figures("a disk is full", "quorum", 1), figures("Redis dies", "async", 2)])
     second = table([figures("Redis dies", "async", 3)])
     assert merged(first, second).splitlines() == [
@@ -35,7 +35,7 @@ def test_partial_run_replaces_its_own_rows_and_keeps_the_others():
     ]
 
 
-def test_regions_table_has_row_per_strategy():
+def test_chaos_report_has_row_per_conflict_strategy():
     found = [
         Figures("writers", "async", operations=5, conflicts=n, strategy=name, convergence_seconds=2)
         for n, name in enumerate(("custom", "last_write_wins"))
@@ -45,7 +45,7 @@ def test_regions_table_has_row_per_strategy():
     assert older.splitlines()[2] == "| writers, `custom` | 0 | 2.0 s |"
 
 
-def test_table_round_trips_through_page(tmp_path):
+def test_report_table_is_written_to_markdown_page_and_read_back(tmp_path):
     page = tmp_path / "page.md"
     page.write_text("before\n<!-- x: begin -->\n<!-- x: end -->\nafter\n")
     write_table(page, "x", "a table")
@@ -55,7 +55,7 @@ def test_table_round_trips_through_page(tmp_path):
     assert page.read_text().endswith("\nafter\n")
 
 
-def test_page_without_markers_is_refused(tmp_path):
+def test_writing_report_table_fails_if_page_lacks_markers(tmp_path):
     page = tmp_path / "page.md"
     page.write_text("nothing\n")
     with pytest.raises(AssertionError, match="lacks the markers of x"):

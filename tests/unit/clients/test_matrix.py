@@ -19,7 +19,7 @@ from tests.clients.step_names import STEP_NAMES
 ALL_PASS = dict.fromkeys(STEP_NAMES, ("pass", ""))
 
 
-def test_run_fails_on_failed_step_error_or_missing_step():
+def test_client_run_fails_on_failed_step_error_or_missing_step():
     assert not Result("one", "HTTP", steps=ALL_PASS).failed
     assert not Result("one", "HTTP", steps=ALL_PASS | {"copy": ("cannot do", "why")}).failed
     assert Result("one", "HTTP", steps=ALL_PASS | {"copy": ("fail", "why")}).failed
@@ -73,7 +73,7 @@ def test_page_comparison_ignores_only_unpinned_versions(name, change, is_noticed
     assert (report.claims(before, entry) != report.claims(after, entry)) == is_noticed
 
 
-def test_server_errors_fail_client_but_501_is_only_noted():
+def test_server_errors_other_than_501_fail_client_run():
     result = Result("one", "HTTP", steps=ALL_PASS)
     matrix.note_server_errors(result, Counter({501: 2}))
     assert not result.failed
@@ -91,7 +91,7 @@ def test_server_errors_are_read_from_the_metrics():
     assert SERVER_ERROR.findall(text) == [("503", "2.0")]
 
 
-def test_page_merges_equal_transport_results_and_splits_others():
+def test_compatibility_page_separates_http_and_tls_results_only_if_they_differ():
     results = [
         Result("one", "HTTP", "1.0", ALL_PASS),
         Result("one", "TLS", "1.0", ALL_PASS | {"list": ("fail", "a | b")}),

@@ -23,14 +23,14 @@ GIVEN = {
         ("s3://bodies/a/b.c/", "bodies", "a/b.c/"),
     ],
 )
-def test_location_is_parsed_into_bucket_and_prefix(place, bucket, prefix):
+def test_body_store_url_is_parsed_into_bucket_and_prefix(place, bucket, prefix):
     found = body_endpoint(place, **GIVEN)
     assert (found.bucket, found.prefix) == (bucket, prefix)
     assert "hush" not in repr(found)
 
 
 @pytest.mark.parametrize("place", ["bodies", "https://bodies/a", "s3://b", "s3://bodies/../a"])
-def test_invalid_location_is_refused(place):
+def test_invalid_body_store_url_is_refused(place):
     with pytest.raises(SettingError, match="s3://bucket/prefix"):
         body_endpoint(place, **GIVEN)
 
@@ -43,7 +43,7 @@ def test_invalid_location_is_refused(place):
         ("s3://bodies", {"secret_key": ""}, "RS3GW_BODY_STORE_SECRET_KEY"),
     ],
 )
-def test_missing_settings_are_named(place, changed, name):
+def test_body_store_error_names_missing_setting(place, changed, name):
     with pytest.raises(SettingError, match=f"^{name}="):
         body_endpoint(place, **{**GIVEN, **changed})
 

@@ -10,7 +10,7 @@ from rs3gw.common.errors import SettingError
     ("text", "seconds"),
     [("5", 5.0), ("500ms", 0.5), ("2m", 120.0), ("1.5h", 5400.0), ("1d", 86400)],
 )
-def test_durations_have_units(monkeypatch, text, seconds):
+def test_duration_setting_accepts_units(monkeypatch, text, seconds):
     monkeypatch.setenv("RS3GW_X", text)
     assert env.envduration("RS3GW_X", 1, minimum=0, maximum=1e6) == seconds
 
@@ -18,7 +18,7 @@ def test_durations_have_units(monkeypatch, text, seconds):
 @pytest.mark.parametrize(
     ("text", "size_bytes"), [("5", 5), ("16KiB", 16384), ("1m", 2**20), ("5GiB", 5 * 2**30)]
 )
-def test_sizes_have_units(monkeypatch, text, size_bytes):
+def test_size_setting_accepts_units(monkeypatch, text, size_bytes):
     monkeypatch.setenv("RS3GW_X", text)
     assert env.envsize("RS3GW_X", 1, minimum=0, maximum=2**40) == size_bytes
 
@@ -65,13 +65,13 @@ def test_secret_can_come_from_a_file(monkeypatch, tmp_path):
     assert env.envsecret("RS3GW_X") == "a-secret-of-sixteen-or-more"
 
 
-def test_missing_file_stops_the_start(monkeypatch, tmp_path):
+def test_missing_secret_file_raises_setting_error(monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_X_FILE", str(tmp_path / "nowhere"))
     with pytest.raises(SettingError, match="RS3GW_X_FILE"):
         env.envsecret("RS3GW_X")
 
 
-def test_value_and_a_file_together_are_refused(monkeypatch, tmp_path):
+def test_setting_given_both_directly_and_as_file_is_refused(monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_X", "one")
     monkeypatch.setenv("RS3GW_X_FILE", str(tmp_path / "two"))
     with pytest.raises(SettingError, match="not both"):

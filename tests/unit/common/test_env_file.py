@@ -51,7 +51,7 @@ def test_env_file_line_is_parsed_verbatim(line, value):
         ('A="first', "A_FILE"),
     ],
 )
-def test_ambiguous_line_is_refused(line, advice):
+def test_ambiguous_env_file_line_is_refused(line, advice):
     with pytest.raises(ValueError, match="line 2") as refused:
         env_file.parse(f"B=1\n{line}\n")
     assert advice in str(refused.value)
@@ -108,7 +108,7 @@ def test_commands_read_env_file(tmp_path):
     assert shown.stdout.splitlines()[-1] == "pa$$word us-east-1", shown.stderr
 
 
-def test_unreadable_file_stops_startup_with_one_line_error(tmp_path):
+def test_malformed_env_file_stops_startup_with_one_line_error(tmp_path):
     (tmp_path / "rs3gw.env").write_text("RS3GW_REGION=eu-west-1\nhello\n")
     refused = run(tmp_path, "check", RS3GW_ENV_FILE="rs3gw.env")
     assert refused.returncode == 1

@@ -40,7 +40,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("field", "value", "texts"), READ)
-def test_each_spelling_gives_the_same_value(monkeypatch, field, value, texts):
+def test_form_field_parses_equivalent_notations_to_same_value(monkeypatch, field, value, texts):
     monkeypatch.setattr(clock, "utcnow", lambda: EVENING.replace(hour=12, minute=0))
     for text in [*texts.split("|"), field().prepare_value(value)]:
         assert field().clean(f" {text} ") == value, text
@@ -48,7 +48,7 @@ def test_each_spelling_gives_the_same_value(monkeypatch, field, value, texts):
 
 
 @pytest.mark.parametrize(("field", "hint", "texts"), REFUSED)
-def test_unclear_text_is_refused_with_an_example(field, hint, texts):
+def test_form_field_refuses_unparsable_text_with_example(field, hint, texts):
     for text in texts.split("|"):
         with pytest.raises(forms.ValidationError, match=hint):
             field().clean(text)
@@ -74,7 +74,7 @@ def test_displayed_value_round_trips_through_form(amount):
 
 
 @given(st.text("0123456789.,:/- hmapinGB²٣\0"))
-def test_arbitrary_text_never_crashes_field(text):
+def test_arbitrary_text_never_crashes_form_field(text):
     for field in fields.TypedField.__subclasses__():
         with suppress(forms.ValidationError):
             field().clean(text)

@@ -61,7 +61,7 @@ def test_forwarded_headers_from_trusted_proxy_are_used(headers, client):
     assert (found.address, found.scheme) == client
 
 
-def test_host_is_the_one_requested_by_client():
+def test_host_is_taken_from_forwarded_headers():
     assert seen(x_forwarded_host="s3.example.com").host == "s3.example.com"
     assert seen(forwarded='host="s3.example.com:444"').host == "s3.example.com:444"
 

@@ -79,6 +79,6 @@ def test_region_different_from_grant_stops_startup(tmp_path, given):
     assert "has joined the region eu-west-1" in _settings(tmp_path)
 
 
-def test_cluster_mode_without_secret_names_both_ways_to_join(tmp_path):
+def test_missing_cluster_secret_error_explains_how_to_join(tmp_path):
     assert "`rs3gw join` here" in _settings(tmp_path, RS3GW_CLUSTER_ENABLED="true")
     assert _settings(tmp_path, RS3GW_JOIN_TOKEN="t" * 60) == "True  []"

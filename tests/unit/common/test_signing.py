@@ -102,7 +102,7 @@ def test_tampered_writer_id_is_refused(name, value):
         verify(headers | {name: value})
 
 
-def test_older_version_verifies_request_with_writer_id():
+def test_signature_stays_valid_for_older_release_that_ignores_writer_id_headers():
     added = {
         request_signing.HEADER_ACTOR,
         request_signing.HEADER_EPOCH,

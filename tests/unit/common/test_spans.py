@@ -54,7 +54,7 @@ def test_tracing_sdk_is_not_imported_without_collector(monkeypatch):
     assert spans.exporter() is None
 
 
-def test_node_without_the_sdk_says_what_to_install(monkeypatch, caplog):
+def test_missing_opentelemetry_sdk_logs_install_hint(monkeypatch, caplog):
     def missing(_):
         raise ImportError("No module named 'opentelemetry'")
 

@@ -26,7 +26,7 @@ def test_higher_lag_is_drawn_higher_and_gap_breaks_line():
     assert slow.latest == "2 min"
 
 
-def test_target_line_is_placed_correctly_on_scale():
+def test_lag_chart_draws_target_line_between_correct_ticks():
     drawn = chart(one=[0.5, 600])
     at = {mark.text: share(mark.at) for mark in drawn.heights}
     assert at["2 min" if "2 min" in at else "60 s"] < share(drawn.target.at) < at["1.0 s"]

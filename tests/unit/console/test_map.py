@@ -29,7 +29,7 @@ def overlap(one, other):
 
 @pytest.mark.parametrize("is_tall", [False, True])
 @pytest.mark.parametrize("count", range(1, 9))
-def test_boxes_fit_map_without_overlapping(count, is_tall):
+def test_topology_map_boxes_fit_without_overlapping(count, is_tall):
     drawn = draw_ring(places(count), routes(count), is_tall=is_tall)
     assert len(drawn.boxes) == count
     assert len(drawn.lines) == count * (count - 1)
@@ -39,7 +39,7 @@ def test_boxes_fit_map_without_overlapping(count, is_tall):
     assert not any(overlap(*pair) for pair in itertools.combinations(drawn.boxes, 2))
 
 
-def test_each_direction_has_separate_line_and_label():
+def test_topology_map_draws_separate_line_and_label_per_direction():
     there, back = draw_ring(places(2), routes(2), is_tall=False).lines
     assert there.path != back.path
     assert abs(there.label_y - back.label_y) > 22 or abs(there.label_x - back.label_x) > 50
@@ -58,7 +58,7 @@ def test_many_nodes_are_summarized_and_long_name_is_truncated():
     assert len(box.short_name) == 18
 
 
-def test_truncated_matrix_keeps_unhealthy_links():
+def test_truncated_link_matrix_keeps_unhealthy_links():
     many = places(60)
     found = [
         Route(source="region-0", target=f"region-{n}", tone="ok", text="", title="")

@@ -146,7 +146,7 @@ def test_link_state_is_derived_from_its_status(facts, state):
     assert link(**facts).state == state
 
 
-def test_missing_data_shows_no_number():
+def test_link_without_data_shows_dash_for_lag():
     assert link().lag_text == "–"
 
 

@@ -29,12 +29,12 @@ def decide(statement, action):
         {"Action": "s3:*", "NotResource": BY_LDAP},
     ],
 )
-def test_unknown_part_removes_an_allow_and_widens_a_deny(statement):
+def test_untranslatable_policy_element_drops_allow_and_widens_deny(statement):
     assert decide(statement | {"Effect": "Allow"}, "s3:DeleteObject") == ("none", True)
     assert decide(statement | {"Effect": "Deny"}, "s3:DeleteObject") == ("deny", True)
 
 
-def test_not_action_also_excludes_version_action():
+def test_not_action_get_object_also_excludes_get_object_version():
     statement = {"Effect": "Allow", "NotAction": "s3:GetObject", "Resource": "*"}
     assert decide(statement, "s3:GetObjectVersion") == ("none", False)
     assert decide(statement, "s3:PutObject") == ("allow", False)
@@ -48,7 +48,7 @@ def test_wildcard_does_not_grant_actions_that_minio_lacked(action):
 
 
 @pytest.mark.parametrize("statement", [7, {}, ALL | {"Effect": "Allow", "Unless": 1}])
-def test_unknown_format_is_refused(statement):
+def test_minio_policy_in_unknown_format_is_refused(statement):
     with pytest.raises(S3Error, match="unknown format"):
         decide(statement, "s3:GetObject")
 

@@ -28,7 +28,7 @@ notify_redis:1 format=access address=a.test:6379 key=events password=pass
         ("redis", "1", {"endpoint": "redis://a.test:6379", "message_format": "minio_access"}),
     ],
 )
-def test_target_keeps_its_address_and_credentials(kind, target_id, expected):
+def test_imported_minio_target_keeps_address_and_credentials(kind, target_id, expected):
     assert CONFIG.target(kind, target_id, []).items() >= expected.items()
 
 

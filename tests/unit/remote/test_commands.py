@@ -57,7 +57,7 @@ def answer(said, status=200, **headers):
     return status, headers, said
 
 
-def test_names_are_quoted_in_paths(node, run):
+def test_resource_names_are_url_encoded_in_request_paths(node, run):
     node.answers = [answer({"name": "a/b c"})]
     assert run("rules", "show", "a/b c").exit_code == 0
     assert node.asked == [("GET", "/api/rules/a%2Fb%20c/", None)]
@@ -115,7 +115,7 @@ def test_missing_address_or_token_error_says_what_to_provide(run):
 
 
 @pytest.mark.parametrize("status", [200, 404])
-def test_other_server_is_not_mistaken_for_node(node, run, status):
+def test_non_api_response_fails_with_hint_to_use_s3_port(node, run, status):
     node.answers = [answer(b"<h1>Hello</h1>", status=status)]
     refused = run("status")
     assert refused.exit_code == 1

@@ -24,13 +24,15 @@ NODE = {"RS3GW_URL": "https://node:9000"}
         ("--help", NODE, True),
     ],
 )
-def test_command_is_remote_only_by_address_or_remote_only_name(line, environment, expected):
+def test_command_runs_remotely_only_if_url_is_given_or_it_has_no_local_form(
+    line, environment, expected
+):
     assert is_remote(line.split(), environment) is expected
 
 
-def test_command_names_are_declared_without_loading_them():
+def test_declared_remote_command_names_match_registered_commands():
     assert set(app.remote.commands) == COMMANDS
 
 
-def test_commands_shared_with_management_commands_are_declared_local():
+def test_also_local_lists_remote_commands_that_are_management_commands():
     assert COMMANDS & set(app.management_commands()) == ALSO_LOCAL

@@ -59,6 +59,6 @@ def test_plan_shows_old_and_new_values():
     ]
 
 
-def test_object_in_a_cell_is_shown():
+def test_dict_in_table_cell_is_printed_as_json():
     assert printing.format_cell({"prefix": "logs/"}) == '{"prefix": "logs/"}'
     assert printing.format_cell({}) == "-"

@@ -59,7 +59,7 @@ def test_user_of_owning_account_is_allowed_by_bucket_policy_naming_it():
     assert allowed(bucket_policy=bucket_policy(Principal={"AWS": "owner"})) == {OWNER}
 
 
-def test_public_policy_allows_all_but_foreign_users_without_own_policy():
+def test_public_bucket_policy_still_requires_user_policy_for_cross_account_users():
     policy = bucket_policy()
     assert allowed(bucket_policy=policy) == {OWNER, ANN, OTHER, ANONYMOUS}
     assert allowed(bucket_policy=policy, users=(user_policy(),)) == set(EVERYONE)

@@ -47,7 +47,7 @@ def test_condition_keys_are_unique_and_case_insensitive():
 @pytest.mark.parametrize(
     "name", ["", "s3:prefixes", "s3:prefix/a", "s3:ExistingObjectTag/", "jwt:"]
 )
-def test_unknown_key_is_not_found_and_has_no_value(name):
+def test_unknown_condition_key_is_not_found_and_has_no_value(name):
     assert condition_keys.find(name) is None
     assert values(name) == ()
 

@@ -79,7 +79,7 @@ def test_invalid_cors_xml_is_refused(body, code):
         cors_rules.parse_cors(body)
 
 
-def test_hundred_rules_and_empty_origin_are_accepted():
+def test_cors_accepts_100_rules_and_empty_origin():
     assert len(cors_rules.parse_cors(document(RULE * 100))) == 100
     empty = document("<CORSRule><AllowedOrigin/><AllowedMethod>PUT</AllowedMethod></CORSRule>")
     assert cors_rules.parse_cors(empty)[0].origins == ("",)

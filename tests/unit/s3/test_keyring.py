@@ -22,7 +22,7 @@ def ring(settings):
     return write
 
 
-def test_first_key_wraps_and_any_key_unwraps(ring):
+def test_keyring_wraps_with_first_key_and_unwraps_with_any(ring):
     ring("# keys\n" + line("old", 1))
     name, wrapped = keyring.wrap(DATA_KEY)
     assert name == "old"

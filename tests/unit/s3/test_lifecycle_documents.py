@@ -122,7 +122,7 @@ def test_rule_without_id_gets_generated_id():
     "text", ["2017-09-27", "2017-09-27T00:00:00Z", "2017-09-27T00:00:00.000Z",
              "2017-09-27T02:00:00+02:00", "2017-09-27T00:00:00"]
 )  # fmt: skip
-def test_dates_at_midnight_are_read(text):
+def test_lifecycle_expiration_date_at_midnight_is_parsed(text):
     assert parse(expiration(f"<Date>{text}</Date>"))[0].expiration.date == DATE
 
 
@@ -242,11 +242,11 @@ def test_invalid_filter_tag_is_refused():
         parse(rule_with_filter(TAG.replace("<Key>k", f"<Key>{'k' * 129}")))
 
 
-def test_empty_prefix_beside_another_predicate_is_tolerated():
+def test_lifecycle_filter_accepts_empty_prefix_with_size_condition():
     size = "<Prefix/><ObjectSizeGreaterThan>2000</ObjectSizeGreaterThan>"
     expected = LifecycleFilter(prefix="", larger_than_bytes=2000)
     assert parse(rule_with_filter(size))[0].filter == expected
 
 
-def test_thousand_rules_are_accepted():
+def test_lifecycle_configuration_accepts_1000_rules():
     assert len(parse("".join(rule(rule_id=f"r{number}") for number in range(1000)))) == 1000

@@ -87,7 +87,7 @@ def test_service_principal_matches_service_name_in_context():
     assert policy.decide(access_request(ANONYMOUS, **context)) == "allow"
 
 
-def test_by_name_check_ignores_account_wide_allow_but_not_deny():
+def test_by_name_policy_query_ignores_account_wide_allow_but_not_deny():
     policy = bucket_policy({"Principal": {"AWS": "444455556666"}})
     deny = bucket_policy({"Principal": {"AWS": "444455556666"}, "Effect": "Deny"})
     by_name = PolicyQuery(BOB, "s3:GetObject", BUCKET, {}, by_name=True)

@@ -89,7 +89,7 @@ def test_unknown_condition_key_is_refused_with_suggestion(written, likely, bucke
         (when("ldap:user"), "invalid condition key"),
     ],
 )
-def test_mistake_is_refused_in_bucket_policy_but_warned_in_user_policy(parts, words):
+def test_same_mistake_is_error_in_bucket_policy_but_warning_in_user_policy(parts, words):
     assert words in refusal(text(**parts))
     for_users = text(**parts, bucket="")
     review.validate_policy(for_users)
@@ -130,7 +130,7 @@ def test_recommended_policies_have_no_warning(parts):
         assert review.warnings(policy, bucket=bucket) == []
 
 
-def test_templates_have_no_warning():
+def test_policy_templates_produce_no_warnings():
     for name in BUCKET_TEMPLATES:
         assert review.warnings(bucket_policy_text(name, "b"), bucket="b") == []
     for name in TEMPLATES:

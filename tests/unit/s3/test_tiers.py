@@ -47,7 +47,7 @@ def test_remote_copy_is_deletable_only_if_unused_or_back_on_disk():
     assert not may_delete(["an answer of a later release"])
 
 
-def test_later_move_wins_despite_clock_skew():
+def test_later_tier_transition_wins_despite_clock_skew():
     first = Attribute(TIER, TierMark(1, "a", "A").to_json(), Stamp(1, 1, 900))
     second = Attribute(TIER, TierMark(2).to_json(), Stamp(2, 1, 100))
     assert supersedes(second, first)

@@ -82,21 +82,21 @@ def pass_time(beat, clocks, seconds):
         beat.start_due()
 
 
-def test_ticks_come_as_scheduled(beat, clocks, runs):
+def test_periodic_task_runs_at_its_interval(beat, clocks, runs):
     pass_time(beat, clocks, 50)
     assert len(runs) == 10
     assert beat.start_due() == INTERVAL_SECONDS
 
 
 @pytest.mark.parametrize("step_seconds", [-3600, 3600, -86_400])
-def test_ticks_continue_when_wall_clock_jumps(beat, clocks, runs, step_seconds):
+def test_periodic_task_keeps_running_when_wall_clock_jumps(beat, clocks, runs, step_seconds):
     pass_time(beat, clocks, 20)
     clocks.wall_seconds += step_seconds
     pass_time(beat, clocks, 50)
     assert len(runs) == 14
 
 
-def test_missed_ticks_are_skipped(beat, clocks, runs):
+def test_missed_periodic_runs_are_skipped(beat, clocks, runs):
     clocks.steady_seconds += 3600
     beat.start_due()
     beat.start_due()
@@ -151,7 +151,7 @@ def test_every_thread_uses_the_nodes_celery_app():
     assert found == ["rs3gw"]
 
 
-def test_failed_tick_runs_again(application, committed):
+def test_periodic_task_runs_again_after_failure(application, committed):
     came_again = threading.Event()
     failures = [RuntimeError("nobody expected this")]
 

@@ -20,7 +20,7 @@ def test_valkey_is_preferred_to_redis(tmp_path, monkeypatch):
     assert redis_program() == valkey
 
 
-def test_pipes_are_used_without_valkey_or_redis(tmp_path, monkeypatch):
+def test_broker_falls_back_to_pipes_without_valkey_or_redis(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     assert broker_url(tmp_path) == PIPES
     _program(tmp_path, "redis-server")

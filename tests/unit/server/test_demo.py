@@ -76,7 +76,7 @@ def test_commands_without_a_node_work_in_the_shell_of_a_deleted_demo(demo_settin
     assert variables_after(line) == {}
 
 
-def test_users_own_settings_are_kept(demo_settings):
+def test_demo_does_not_override_env_file_set_by_user(demo_settings):
     os.environ["RS3GW_ENV_FILE"] = "own.env"
     assert variables_after("sync_status") == {"RS3GW_ENV_FILE": "own.env"}
     assert variables_after("serve") == {"RS3GW_ENV_FILE": "own.env"}
@@ -89,7 +89,7 @@ def test_shell_of_deleted_demo_prints_advice(demo_settings):
         demo_node.use_node_settings(["sync"])
 
 
-def test_writes_use_the_first_node_that_answers_and_a_fixed_set_of_keys():
+def test_demo_traffic_uses_first_reachable_node_and_fixed_set_of_keys():
     down, first, second = mock.Mock(), mock.Mock(), mock.Mock()
     down.put_object.side_effect = EndpointConnectionError(endpoint_url="http://127.0.0.1:9")
     for number in range(3 * trickle.KEYS):

@@ -8,7 +8,7 @@ from rs3gw.common.background_tasks.steps import run_steps
 RANDOM = "q8Zr1/KpLm0XyTa+7Vb3NcWd5EfGh9JsUo2IiRe4"
 
 
-def test_failing_step_does_not_skip_the_next_and_is_raised():
+def test_run_steps_continues_after_failure_and_raises_first_error():
     ran = []
     with pytest.raises(ZeroDivisionError):
         run_steps(lambda: 1 / 0, lambda: ran.append("second"), lambda: {}["missing"])

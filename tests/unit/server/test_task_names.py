@@ -37,7 +37,7 @@ def test_released_tasks_keep_their_names_and_store_no_results():
             assert (task.ignore_result, task.acks_late) == (True, True)
 
 
-def test_schedule_keeps_released_entries_and_has_each_declared_one():
+def test_beat_schedule_matches_declared_tasks_and_keeps_released_entries():
     declared = [entry.entry_name for task in declarations.load_all() for entry in task.schedule]
 
     assert sorted(app.conf.beat_schedule) == sorted(declared)
@@ -63,5 +63,5 @@ def test_every_task_is_declared_with_a_description_and_loaded():
         ("cluster.tasks.heartbeat", "maintain"),
     ],
 )
-def test_message_goes_to_a_queue_that_workers_consume(name, queue):
+def test_task_is_routed_to_queue_that_workers_consume(name, queue):
     assert app.amqp.router.route({}, name)["queue"].name == queue

@@ -45,7 +45,7 @@ def test_byte_range_maps_to_overlapping_blocks():
 
 
 @pytest.mark.parametrize("data", [b"", b"1", bytes(8), bytes(9), bytes(16)])
-def test_unpack_returns_none_for_invalid_data(data):
+def test_unpacking_invalid_block_checksums_returns_none(data):
     assert unpack(data, BLOCK_BYTES_MIN) is None
 
 

@@ -9,14 +9,14 @@ text = st.text(st.characters(exclude_categories=["Cs"]), max_size=6)
 
 
 @given(text.filter(bool), text)
-def test_keys_with_prefix_sort_before_its_successor(prefix, rest):
+def test_keys_with_prefix_sort_before_prefix_upper_bound(prefix, rest):
     after = key_order.successor(prefix)
     if after is not None:
         assert (prefix + rest).encode() < after.encode()
 
 
 @given(text.filter(bool), text)
-def test_only_keys_with_prefix_sort_between_it_and_its_successor(prefix, other):
+def test_only_keys_with_prefix_sort_between_prefix_and_its_upper_bound(prefix, other):
     after = key_order.successor(prefix)
     if not other.startswith(prefix) and other.encode() > prefix.encode():
         assert after is not None
