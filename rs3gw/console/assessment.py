@@ -100,10 +100,10 @@ def assess() -> Assessment:
     regions, jobs = list(ReplicationRegion.objects.all()), work.open_jobs()
     copies = _remote_copies(watch)
     warnings = [
+        *(region_findings.missing_copy_findings(copies) if regions else ()),
         *risk_findings(links, jobs),
         *region_findings.contact_findings(watch, reports, has_worker=signals.idle_since is None),
         *region_findings.check_findings(canaries.link_statuses(lanes, tasks), links, signals),
-        *(region_findings.missing_copy_findings(copies) if regions else ()),
     ]
     signals = replace(
         signals,
