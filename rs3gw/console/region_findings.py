@@ -34,7 +34,7 @@ REPORT_STALE_SECONDS = 90.0
 ERROR_CHARS_MAX = 200
 OPEN_FAILOVER = Button("Open fail-over", "admin:failover")
 OPEN_BUCKETS = Button("Open buckets", "admin:buckets")
-OPEN_WORK = Button("Open running work", "admin:work")
+OPEN_WORK = Button("Show jobs", "admin:work")
 ADD_RULE = Button(
     "Add a rule",
     "admin:replication_bucketreplicationconfig_add",
@@ -81,29 +81,23 @@ def _lost_region_finding(
 
 
 def _failover_advice(name: str) -> tuple[str, list[Button]]:
-    if name not in report_exchange.partners():
-        return (
-            "Changes for it are kept. The regions have not agreed on fail-over: if it is lost, "
-            "point its applications at the copies here. When it is back, set up a mirror or share "
-            '"failover" in both regions.',
-            [_open_region(name), OPEN_FAILOVER],
-        )
     buckets = Bucket.objects.filter(delete_hlc=None)
     is_main_there = buckets.filter(writes_held_for=name).exists()
     mains = {decision.current_main for decision in main_sites.decisions_with(name).values()}
-    has_taken_over = mains == {settings.RS3GW_REGION}
-    if is_main_there or (buckets.filter(region=name).exists() and not has_taken_over):
-        first = "Its buckets cannot be written here. " if is_main_there else ""
-        return (
-            f"{first}If it is lost, fail over to this region: the page shows what would be "
-            "missing, and so does rs3gw failover.",
-            [OPEN_FAILOVER, _open_region(name)],
+    has_copies = buckets.filter(region=name).exists() and mains != {settings.RS3GW_REGION}
+    advice = "This region keeps working. New writes have no copy there until it is back."
+    if name not in report_exchange.partners():
+        if has_copies:
+            advice = "If it is lost, point its applications at the copies here."
+        advice += (
+            " The regions have not agreed on fail-over: when it is back, set up a mirror, or share "
+            "“failover” in both."
         )
-    return (
-        "This region keeps working, so no fail-over is needed. New writes have no copy there until "
-        "it is back.",
-        [_open_region(name), OPEN_FAILOVER],
-    )
+    elif is_main_there or has_copies:
+        first = "Its buckets cannot be written here. " if is_main_there else ""
+        advice = "If it is lost, fail over to this region. The page shows what would be missing."
+        return first + advice, [OPEN_FAILOVER, _open_region(name)]
+    return advice, [_open_region(name), OPEN_FAILOVER]
 
 
 def last_check_text(watch: WatchReport) -> str:

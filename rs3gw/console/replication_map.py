@@ -91,20 +91,20 @@ def _remote_region_place(
     up, nodes = report.nodes if report else (0, 0)
     if contact is not None and contact.nodes:
         up, nodes = contact.nodes_up, contact.nodes
-    kind = "S3 endpoint" if region.kind == RegionKind.S3 else "region"
+    label, kind = region.label, "S3 endpoint" if region.kind == RegionKind.S3 else "region"
     counted = _nodes_up_text(up, nodes) if nodes else ""
     tone, dots = "ok" if up == nodes else "bad", ("ok",) * up + ("bad",) * (nodes - up)
     if not region.is_enabled:
         tone, counted, dots = "off", "paused", ()
     elif contact is not None and contact.is_lost:
         age = format_duration(max(0, clock.now_ms() - contact.since_ms) / 1000)
-        tone, counted, dots = "bad", f"no contact for {age}", ("bad",) * nodes
+        tone, label, counted, dots = "bad", "", f"no contact for {age}", ("bad",) * nodes
     elif contact is not None and (watch.is_stale or contact.state is ContactState.UNKNOWN):
         tone, dots = "off", ("off",) * nodes
         counted = last_check_text(watch) if watch.is_stale else counted
     return Place(
         name=region.name,
-        detail=", ".join(filter(None, [region.label or ("" if counted else kind), counted])),
+        detail=", ".join(filter(None, [label or ("" if counted else kind), counted])),
         tone=tone,
         dots=dots,
         page=REGION_PAGE,

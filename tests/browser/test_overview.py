@@ -23,6 +23,8 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.connections import region_writes
+from replication.regions.sync_status import contact_file
+from replication.regions.sync_status.core.region_contact import Contact, ContactState
 from rs3gw.common import clock, process_state
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
@@ -232,3 +234,24 @@ def test_overview_and_work_pages_are_accessible(world, work, past, open_page):
     assert axe.violations_in_both_schemes(page) == []
     page.goto("/admin/work/")
     assert axe.violations_in_both_schemes(page) == []
+
+
+@pytest.fixture
+def lost_region(busy_node):
+    error = "http://127.0.0.5:9 does not answer: timed out"
+    contact = Contact(state=ContactState.SILENT, since_ms=clock.now_ms() - 300_000, error=error)
+    contact_file.write_contacts({"eu-west-1": contact})
+    yield
+    contact_file.write_contacts({})
+
+
+def test_lost_region_is_in_headline_and_lost_node_shows_age(lost_region, open_page):
+    page = open_page(height=1000)
+    assert "eu-west-1 has not answered since" in page.locator("#verdict").inner_text()
+    shoot(page, "region-lost")
+    page.route("**/*live=1", lambda route: route.fulfill(status=200, body="no JSON"))
+    page.get_by_text("This node does not answer. What you see is").wait_for()
+    page.set_viewport_size({"width": 390, "height": 844})
+    page.emulate_media(color_scheme="dark")
+    shoot(page, "node-lost-390")
+    assert overflow(page) <= 0

@@ -177,7 +177,8 @@ def _ask_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
     current = [client for client in clients if not _is_old(client)]
     replies = call_many(current, CONTACT, None, timeout_seconds=seconds)
     _found_old_at.update(dict.fromkeys(replies.refused_with(NOT_FOUND), clock.monotonic()))
-    pings = call_many(filter(_is_old, clients), PING, None, timeout_seconds=seconds)
+    old = [client for client in clients if _is_old(client)]
+    pings = call_many(old, PING, None, timeout_seconds=seconds)
     return (
         {name: _from_error(error) for name, error in (replies.errors | pings.errors).items()}
         | dict.fromkeys(pings.answers, Contact(state=ContactState.ANSWERING))
