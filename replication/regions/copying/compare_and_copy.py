@@ -106,9 +106,10 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
             send_parcels(turn, sender, local_versions.bucket_setting_parcels(selection))
         while turn.should_continue():
             job.cursor_key = _compare_next_page(turn, sender, selection)
-            turn.save()
             if not job.cursor_key:
+                # `should_continue` saves often enough; a commit for each small bucket is slow.
                 break
+            turn.save()
         else:
             return
     turn.finish()
