@@ -46,19 +46,19 @@ def test_demo_regions_have_sample_data_and_healthy_overview(demo):
     for node in (demo.node("us-east-1-1"), demo.node("eu-west-1-1")):
         assert {row["Name"] for row in demo.s3(node).list_buckets()["Buckets"]} >= SAMPLES
         assert "welcome.txt" in keys_in(demo, node, "sample-documents")
-        assert {
-            row["bucket"] for row in demo.api(node, "GET", "/api/failover")["buckets"]
-        } == SAMPLES
+        [mirror] = demo.api(node, "GET", "/api/mirrors/")["results"]
+        assert set(mirror["buckets"]["copied"]["names"]) == SAMPLES
         wait_until_green(demo, node)
+        assert demo.api(node, "GET", "/api/overview")["level"] == "ok"
     east = demo.nodes[0]
     assert demo.api(east, "GET", "/api/buckets/sample-documents/history/")["days"] == 30
     versions = demo.s3(east).list_object_versions(Bucket="sample-documents", Prefix="notes/")
     assert (len(versions["Versions"]), len(versions["DeleteMarkers"])) == (4, 1)
 
 
-def test_demo_continuously_replicates_writes_in_both_directions(demo):
+def test_writes_keep_arriving_at_the_standby(demo):
     wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-sensors")
-    wait_for_a_write(demo, demo.node("us-east-1-1"), "sample-orders")
+    wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-orders")
 
 
 def test_printed_activation_line_enables_management_commands(demo):

@@ -1,6 +1,6 @@
-"""Fills a development cluster with sample buckets, objects, a user and rules, by REST and S3."""
+"""Fills a development cluster with sample buckets, objects, a user and a mirror, by REST and S3."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import requests
@@ -16,8 +16,7 @@ ORDERS = "sample-orders"
 USER = "sample-app"
 # Limits the continuous writes even if somebody turns on versioning for their buckets.
 QUOTA_BYTES = 2**26
-SHARES = ["failover", "users"]
-AGREE_SECONDS = 120.0
+MIRROR_SECONDS = 120.0
 POLL_SECONDS = 0.5
 
 
@@ -29,6 +28,7 @@ def create(state: State) -> None:
     buckets: dict[str, Any] = {
         DOCUMENTS: {"history": {"days": 30}},
         SENSORS: {"quota_bytes": QUOTA_BYTES},
+        ORDERS: {"quota_bytes": QUOTA_BYTES},
     }
     statement = {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::sample-*"}
     configuration = {
@@ -37,65 +37,56 @@ def create(state: State) -> None:
         },
         "access_keys": {key["id"]: {"owner": USER, "secret_from_env": "SECRET"}},
         "buckets": buckets,
-        "rules": _rules(list(buckets), others[:1]),
     }
-    _apply(state, main, configuration)
-    for second in others[:1]:
-        _offer_shares(state, main, second)
-        _offer_shares(state, second, main)
-        orders = {ORDERS: {"quota_bytes": QUOTA_BYTES}}
-        _apply(state, second, {"buckets": orders, "rules": _rules([ORDERS], [main])})
+    body = {"configuration": configuration, "secrets": {"SECRET": key["secret"]}}
+    call(state, main, "POST", "/api/config/apply/", body)
+    state["written_buckets"] = [SENSORS, ORDERS]
     s3 = s3_client(state, main, key["id"], key["secret"])
     for name, media_type, text in _documents():
         s3.put_object(Bucket=DOCUMENTS, Key=name, Body=text.encode(), ContentType=media_type)
     s3.delete_object(Bucket=DOCUMENTS, Key="notes/deleted-by-mistake.txt")
+    for standby in others[:1]:
+        _mirror(state, main, standby)
 
 
-def _offer_shares(state: State, node: Node, partner: Node) -> None:
-    """Offer to share users and fail-over, and wait until all nodes of both regions know it.
+def _mirror(state: State, main: Node, standby: Node) -> None:
+    """Offer and accept a mirror, and wait until its buckets are copied."""
+    ours, theirs = f"/api/mirrors/{standby['region']}", f"/api/mirrors/{main['region']}"
 
-    Only then may the partner make its offer: any node may receive that, and answers with the offer
-    that it knows.
-    """
-    ours = f"/api/regions/{partner['region']}/shares/"
-    theirs = f"/api/regions/{node['region']}/shares/"
-    questions = {node["region"]: (ours, "shares"), partner["region"]: (theirs, "their_shares")}
-    deadline = clock.monotonic() + AGREE_SECONDS
+    def status(node: Node, path: str) -> Any:
+        return call(state, node, "GET", path).json()
 
-    def pause() -> None:
+    def is_offered() -> bool:
+        if not status(main, "/api/mirrors/")["results"]:
+            call(state, main, "POST", "/api/mirrors/", {"region": standby["region"]})
+        return True
+
+    def is_accepted() -> bool:
+        if status(standby, theirs)["state"] != "active":
+            call(state, standby, "POST", f"{theirs}/accept", {})
+        return True
+
+    def is_copied() -> bool:
+        mirror = status(main, ours)
+        return mirror["state"] == "active" and not mirror["buckets"]["waiting"]["count"]
+
+    deadline = clock.monotonic() + MIRROR_SECONDS
+    for step in (is_offered, is_accepted, is_copied):
+        _repeat(step, deadline)
+
+
+def _repeat(step: Callable[[], bool], deadline: float) -> None:
+    """Repeat a step until it succeeds; nodes refuse it until the pairing has reached them all."""
+    while True:
+        try:
+            if step():
+                return
+        except requests.HTTPError:
+            if clock.monotonic() > deadline:
+                raise
         if clock.monotonic() > deadline:
-            raise DevClusterError(f"{' and '.join(questions)} did not agree in time. Try again.")
+            raise DevClusterError("the sample buckets were not mirrored in time. Try again.")
         clock.sleep(POLL_SECONDS)
-
-    while call(state, node, "PUT", ours, {"shares": SHARES}).json()["problem"]:
-        pause()
-    for other in state["nodes"]:
-        if other["region"] in questions:
-            while _known_offer(state, other, *questions[other["region"]]) != SHARES:
-                pause()
-
-
-def _known_offer(state: State, node: Node, path: str, field: str) -> Any:
-    """Return an offer as a node knows it; None while the pairing has not reached that node."""
-    try:
-        return call(state, node, "GET", path).json()[field]
-    except requests.HTTPError as error:
-        if error.response.status_code == requests.codes.not_found:
-            return None
-        raise
-
-
-def _rules(buckets: Sequence[str], destinations: Sequence[Node]) -> dict[str, Any]:
-    return {
-        f"{bucket}-to-{node['region']}"[:63]: {"bucket": bucket, "region": node["region"]}
-        for bucket in buckets
-        for node in destinations
-    }
-
-
-def _apply(state: State, node: Node, configuration: dict[str, Any]) -> None:
-    body = {"configuration": configuration, "secrets": {"SECRET": state["sample_key"]["secret"]}}
-    call(state, node, "POST", "/api/config/apply/", body)
 
 
 def _documents() -> Iterator[tuple[str, str, str]]:

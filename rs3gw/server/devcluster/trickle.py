@@ -12,8 +12,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from rs3gw.common import clock
 from rs3gw.server.devcluster.node_requests import s3_client
-from rs3gw.server.devcluster.samples import ORDERS, SENSORS
-from rs3gw.server.devcluster.state import State, first_nodes
+from rs3gw.server.devcluster.samples import SENSORS
+from rs3gw.server.devcluster.state import State
 
 INTERVAL_SECONDS = 3.0
 TIMEOUT_SECONDS = 5.0
@@ -24,15 +24,15 @@ RETRY_EVERY_WRITES = 20
 
 @contextlib.contextmanager
 def background_writes(state: State) -> Iterator[None]:
-    """Write to the sample buckets in the background: to each through a node of its own region."""
+    """Write to the sample buckets in the background."""
     stop = threading.Event()
     key = state["sample_key"]
-    for bucket, first in zip((SENSORS, ORDERS), first_nodes(state), strict=False):
-        # The other region comes last: it accepts the writes after a fail-over.
-        nodes = sorted(state["nodes"], key=lambda node: node["region"] != first["region"])
+    # A demo of an earlier release has only this bucket in its first region.
+    for bucket in state.get("written_buckets", [SENSORS]):
+        # The standby's nodes come last: they accept the writes after a fail-over.
         clients = [
             s3_client(state, node, key["id"], key["secret"], timeout_seconds=TIMEOUT_SECONDS)
-            for node in nodes
+            for node in state["nodes"]
         ]
         threading.Thread(target=_write_until, args=(stop, bucket, clients), daemon=True).start()
     try:

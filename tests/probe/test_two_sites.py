@@ -1,0 +1,136 @@
+"""The page "Two sites" on real nodes, and the loss of the main region under load."""
+
+import re
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.probe.cluster import wait_until
+from tests.probe.machines import commands_under, empty_machines
+from tests.probe.objects import read
+from tests.probe.writers import Writers
+
+EAST, WEST = "us-east-1", "eu-west-1"
+SECONDS = 60
+NOTICE_SECONDS = 30
+APP_KEY = ("APPKEY0000000000", "the-secret-of-the-first-app")
+LATE_KEY = ("LATEKEY000000000", "the-secret-of-the-second-app")
+MIRRORED_SECTIONS = ("buckets", "accounts", "users", "access_keys", "policies", "groups")
+
+
+@pytest.fixture(scope="module")
+def machines():
+    """Both machines after the steps 1 and 2."""
+    made = empty_machines()
+    try:
+        for region, script in commands_under("1."):
+            made[region].start(script)
+        for machine in made.values():
+            machine.wait_until_ready()
+        (first, invite), (second, join) = commands_under("2.")
+        token = re.search(r"rs3gw mirror join (\S+)", made[first].shell(invite))[1]
+        made[second].shell(join.replace("TOKEN", token))
+        yield made
+    finally:
+        for machine in made.values():
+            machine.remove()
+
+
+def run_step(machines, heading):
+    [(region, script)] = commands_under(heading)
+    return machines[region].shell(script)
+
+
+def wait_for_level(machine, level, seconds=SECONDS):
+    def overview_at_level():
+        overview = machine.api("GET", "/api/overview")
+        seen[:] = [overview["headline"], overview["findings"]]
+        return overview["level"] == level and overview
+
+    seen = []
+    try:
+        return wait_until(overview_at_level, seconds, f"{machine.node['region']} is {level}")
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {seen}") from None
+
+
+def add_app(machine, name, key, **bucket_settings):
+    """Create a user with a key, and a bucket of the same name."""
+    statement = {"Effect": "Allow", "Action": "s3:*", "Resource": f"arn:aws:s3:::{name}*"}
+    configuration = {
+        "users": {name: {"account_id": "root", "policies": {"own": {"Statement": [statement]}}}},
+        "access_keys": {key[0]: {"owner": name, "secret_from_env": "SECRET"}},
+        "buckets": {name: bucket_settings},
+    }
+    body = {"configuration": configuration, "secrets": {"SECRET": key[1]}}
+    machine.api("POST", "/api/config/apply/", body)
+
+
+def keys_in(s3, bucket):
+    try:
+        pages = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket)
+        return {row["Key"]: row["ETag"] for page in pages for row in page.get("Contents", [])}
+    except ClientError:
+        return {}
+
+
+def state_of(machine, key):
+    """Return all that both regions must have in common."""
+    s3, configuration = machine.s3(key), machine.api("GET", "/api/config")
+    names = [row["Name"] for row in s3.list_buckets()["Buckets"]]
+    settings = {section: configuration.get(section) for section in MIRRORED_SECTIONS}
+    return {"keys": {name: keys_in(s3, name) for name in names}, **settings}
+
+
+def assert_same_state(east, west):
+    key = east.printed_key
+    try:
+        wait_until(lambda: state_of(east, key) == state_of(west, key), SECONDS, "equal regions")
+    except AssertionError:
+        assert state_of(east, key) == state_of(west, key)
+
+
+def assert_refuses_writes(machine, main):
+    with pytest.raises(ClientError, match=main):
+        machine.s3(APP_KEY).put_object(Bucket="orders", Key="refused", Body=b"")
+
+
+def test_page_leads_to_a_drill_that_passes(machines):
+    assert "hello" in run_step(machines, "3.")
+    assert "passed" in run_step(machines, "4.")
+    for machine in machines.values():
+        wait_for_level(machine, "ok")
+
+
+def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines):
+    east, west = machines[EAST], machines[WEST]
+    (_, fail_over), (_, fail_back) = commands_under("When the main region is lost")
+    add_app(east, "orders", APP_KEY, history={"days": 7}, quota_bytes=2**30)
+    with Writers([east.s3(APP_KEY), west.s3(APP_KEY)], "orders") as load:
+        wait_until(lambda: len(keys_in(west.s3(APP_KEY), "orders")) > 10, SECONDS, "the copy")
+        assert_refuses_writes(west, main=EAST)
+
+        east.kill()
+        arrived = set(keys_in(west.s3(APP_KEY), "orders"))
+        assert EAST in wait_for_level(west, "critical", NOTICE_SECONDS)["headline"]
+        west.shell(f"{fail_over.strip()} --yes")
+        load.write_more(5)
+        assert arrived <= set(keys_in(west.s3(APP_KEY), "orders"))
+        add_app(west, "invoices", LATE_KEY, history={"days": 3}, quota_bytes=2**20)
+        west.s3(LATE_KEY).put_object(Bucket="invoices", Key="first", Body=b"made in the west")
+
+        east.start("RS3GW_ENV_FILE=~/node/rs3gw.env rs3gw serve")
+        east.wait_until_ready()
+        wait_until(lambda: keys_in(east.s3(LATE_KEY), "invoices"), SECONDS, "the new bucket")
+        wait_for_level(west, "ok")
+        assert_refuses_writes(east, main=WEST)
+        east.shell(f"{fail_back.strip()} --yes")
+        load.write_more(5)
+
+    assert_refuses_writes(west, main=EAST)
+    east.s3(LATE_KEY).put_object(Bucket="invoices", Key="second", Body=b"made in the east")
+    assert_same_state(east, west)
+    for machine in (east, west):
+        s3 = machine.s3(APP_KEY)
+        assert {key: read(s3, "orders", key) for key in load.acknowledged} == load.acknowledged
+        wait_for_level(machine, "ok")
