@@ -12,7 +12,7 @@ from typing import Any
 from django.contrib import messages
 from django.contrib.auth.models import AbstractBaseUser, AnonymousUser
 from django.core.exceptions import PermissionDenied
-from django.db.models import F, Model, QuerySet
+from django.db.models import Case, Model, Q, QuerySet, When
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_POST
@@ -275,25 +275,25 @@ def _summarize_job(kind_name: str, row: Model) -> JobSummary:
 
 def open_jobs() -> list[JobSummary]:
     """Return open jobs, running ones first, with one query for each kind."""
-    jobs = [
-        _summarize_job(name, row)
-        for name, kind in JOB_TYPES.items()
-        for row in _open_rows(kind)[:OPEN_MAX]
-    ]
-    return sorted([*jobs, *_rule_jobs()], key=lambda job: job.state is not WorkState.RUNNING)
+    jobs = []
+    for name, kind in JOB_TYPES.items():
+        rows = kind.model._base_manager.filter(state__in=kind.open_states)
+        if kind.model is CopyJob:
+            jobs += _open_copy_jobs(rows)
+        else:
+            jobs += [_summarize_job(name, row) for row in rows[:OPEN_MAX]]
+    return sorted(jobs, key=lambda job: job.state is not WorkState.RUNNING)
 
 
-def _open_rows(kind: JobType) -> QuerySet[Any]:
-    rows = kind.model._base_manager.filter(state__in=kind.open_states)
-    return rows.exclude(kind=CopyKind.BACKFILL) if kind.model is CopyJob else rows
-
-
-def _rule_jobs() -> list[JobSummary]:
-    """Return the open copy jobs of rules; of many, the last line stands for all the others."""
-    rows = CopyJob.objects.filter(kind=CopyKind.BACKFILL, state__in=OPEN_STATES)
-    first = rows.order_by("-last_error", "state", F("worked_at").desc(nulls_last=True), "name")
-    jobs = [_summarize_job("copy", row) for row in first[: RULE_JOBS_MAX + 1]]
-    if len(jobs) > RULE_JOBS_MAX and (more := rows.count() - RULE_JOBS_MAX) > 1:
+def _open_copy_jobs(rows: QuerySet[Any]) -> list[JobSummary]:
+    """Summarize open copy jobs. If many rules have one, the last line stands for most of them."""
+    is_of_rule = Q(kind=CopyKind.BACKFILL)
+    order = Case(When(is_of_rule & Q(last_error=""), then=2), When(is_of_rule, then=1), default=0)
+    first = list(rows.order_by(order, "-started_at", "name")[:OPEN_MAX])
+    others = sum(row.kind != CopyKind.BACKFILL for row in first)
+    jobs = [_summarize_job("copy", row) for row in first[: others + RULE_JOBS_MAX + 1]]
+    if len(first) > len(jobs):
+        more = rows.filter(is_of_rule).count() - RULE_JOBS_MAX
         title = f"Copy the objects of {more:,} more rules"
         jobs[-1] = replace(jobs[-1], title=title, actions=(), done=0, total=0, seconds_left=None)
     return jobs
