@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import psutil
+import requests
 
 from rs3gw.server.devcluster.node_requests import call
 from tests.probe.cluster import (
@@ -82,9 +83,11 @@ class Machine:
             )
 
     def wait_until_ready(self):
+        ready_url = f"{self.node['s3_url']}/healthz/ready"
+
         def is_ready():
             assert self._server.poll() is None, self.log
-            return "serving on" in self.log and self.api("GET", "/healthz/ready")
+            return "serving on" in self.log and requests.get(ready_url, timeout=5).ok
 
         wait_until(is_ready, START_SECONDS, f"{self.node['region']} starts")
 
