@@ -4,7 +4,7 @@ Each change of a rule gives the regions a new `rules_version`. Until then, a loo
 """
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from django.conf import settings
@@ -14,9 +14,10 @@ from replication.models import BucketReplicationConfig
 from rs3gw.common import database, process_state
 
 SINGLE_READS_MAX = 500
-_VERSIONS = "SELECT id, name, rules_version FROM replication_replicationregion"
+_VERSIONS = "SELECT id, name, rules_version FROM replication_replicationregion ORDER BY id"
 _ROWS = (
-    "SELECT id, c.* FROM replication_bucketreplicationconfig c WHERE region_id = %s AND is_enabled"
+    "SELECT c.id, r.name, c.* FROM replication_bucketreplicationconfig c "
+    "JOIN replication_replicationregion r ON r.id = c.region_id WHERE c.is_enabled"
 )
 
 
@@ -49,9 +50,9 @@ class _ParsedRow:
 
 @dataclass(frozen=True, slots=True)
 class _Loaded:
-    version: database.Row
+    versions: Sequence[database.Row]
     rows: Mapping[int, _ParsedRow]
-    rules: RegionRules
+    by_region: Mapping[str, RegionRules]
 
 
 NO_RULES = RegionRules()
@@ -59,11 +60,20 @@ _loaded: dict[str, _Loaded] = process_state.resettable({})
 _lock = threading.Lock()
 
 
-def enabled_rules() -> dict[str, RegionRules]:
-    """Return the rules to each region that has any; the objects stay until a rule changes."""
+def enabled_rules() -> Mapping[str, RegionRules]:
+    """Return the rules to each region that has any; the result stays until a rule changes."""
+    # Read first, so the next call notices a change that is made while the rules are read.
     versions = database.fetch_all(_VERSIONS, ())
-    current = {version[1]: _current(version).rules for version in versions}
-    return {region: rules for region, rules in current.items() if rules.ranked}
+    if not versions:
+        return {}
+    known = _loaded.get("")
+    if known is None or known.versions != versions:
+        with _lock:
+            known = _loaded.get("")
+            if known is None or known.versions != versions:
+                rows = _read_rows(known.rows if known else {})
+                known = _loaded[""] = _Loaded(versions, rows, _index_by_region(rows.values()))
+    return known.by_region
 
 
 def rules_to(region: str) -> RegionRules:
@@ -77,35 +87,29 @@ def in_effect(region: str) -> list[Rule]:
     return [rule for rule in rules_to(region).ranked if rule.name in names]
 
 
-def _current(version: database.Row) -> _Loaded:
-    region = version[1]
-    known = _loaded.get(region)
-    if known is None or known.version != version:
-        with _lock:
-            known = _loaded.get(region)
-            if known is None or known.version != version:
-                # The version was read first, so the next call notices a change made in between.
-                rows = _read_rows(version[0], known.rows if known else {})
-                known = _loaded[region] = _Loaded(version, rows, _index(rows))
-    return known
-
-
-def _read_rows(region_id: int, known: Mapping[int, _ParsedRow]) -> dict[int, _ParsedRow]:
-    """Read a region's rules. Parsing is the slow part, so unchanged rows are reused."""
-    stored = {row[0]: row for row in database.fetch_all(_ROWS, (region_id,))}
+def _read_rows(known: Mapping[int, _ParsedRow]) -> dict[int, _ParsedRow]:
+    """Read the enabled rules. Parsing is the slow part, so unchanged rows are reused."""
+    stored = {row[0]: row for row in database.fetch_all(_ROWS, ())}
     rows = {pk: known[pk] for pk, row in stored.items() if pk in known and known[pk].columns == row}
     changed = stored.keys() - rows.keys()
-    models = BucketReplicationConfig.objects.filter(region=region_id, is_enabled=True).order_by()
+    models = BucketReplicationConfig.objects.filter(is_enabled=True).order_by()
     if len(changed) <= SINGLE_READS_MAX:
         models = models.filter(pk__in=changed)
-    for model in models.prefetch_related("region"):
+    for model in models.select_related("region"):
         if model.pk in changed:
             rows[model.pk] = _ParsedRow(stored[model.pk], model.to_rule(), model.saved_in)
     return rows
 
 
-def _index(rows: Mapping[int, _ParsedRow]) -> RegionRules:
-    ranked = sort_by_priority(row.rule for row in rows.values())
+def _index_by_region(rows: Iterable[_ParsedRow]) -> dict[str, RegionRules]:
+    by_region: dict[str, list[_ParsedRow]] = {}
+    for row in rows:
+        by_region.setdefault(row.rule.region, []).append(row)
+    return {region: _index(of_region) for region, of_region in by_region.items()}
+
+
+def _index(rows: Sequence[_ParsedRow]) -> RegionRules:
+    ranked = sort_by_priority(row.rule for row in rows)
     by_bucket: dict[str, list[Rule]] = {}
     for rule in ranked:
         by_bucket.setdefault(rule.bucket, []).append(rule)
@@ -115,6 +119,6 @@ def _index(rows: Mapping[int, _ParsedRow]) -> RegionRules:
         by_bucket=by_bucket,
         by_name={rule.name: rule for rule in ranked},
         buckets_with_prefix=frozenset(r.bucket for r in ranked if r.filter.fixed_prefix()),
-        saved_elsewhere=[r.rule.name for r in rows.values() if r.saved_in not in local],
+        saved_elsewhere=[r.rule.name for r in rows if r.saved_in not in local],
         changed_at_ms=max((rule.selects_since_ms for rule in ranked), default=0),
     )

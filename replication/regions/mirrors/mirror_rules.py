@@ -13,6 +13,7 @@ from functools import partial
 from django.conf import settings
 
 from replication.core.rules import OnDeselect, Rule
+from replication.log.status import rule_index
 from replication.log.writes.register_writes import delete_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
 from replication.regions import mirror_terms
@@ -55,14 +56,14 @@ class RulesTo:
     def __init__(self, region: str) -> None:
         self._by_bucket: dict[str, list[Rule]] = defaultdict(list)
         self._feeders: dict[str, Rule] = {}
-        self._shared: set[str] = set()
-        for row in _ROWS.filter(region__name=region):
-            rule = row.to_rule()
+        rows = _ROWS.filter(region__name=region)
+        self._shared = set(rows.filter(home__gt="").values_list("name", flat=True))
+        disabled = [row.to_rule() for row in rows.filter(is_enabled=False)]
+        rules = [*rule_index.rules_to(region).ranked, *disabled]
+        for rule in sorted(rules, key=lambda one: (one.bucket, -one.priority, one.name)):
             self._by_bucket[rule.bucket].append(rule)
             if rule.target_bucket != rule.bucket:
                 self._feeders[rule.target_bucket] = rule
-            if row.home:
-                self._shared.add(rule.name)
 
     def of(self, bucket: Bucket) -> list[Rule]:
         return [r for r in self._by_bucket.get(bucket.name, ()) if r.owner in ("", bucket.owner)]
