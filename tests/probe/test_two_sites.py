@@ -10,6 +10,7 @@ from tests.probe.machines import commands_under, empty_machines
 from tests.probe.objects import read
 from tests.probe.writers import Writers
 
+pytestmark = pytest.mark.long
 EAST, WEST = "us-east-1", "eu-west-1"
 SECONDS = 60
 NOTICE_SECONDS = 30
