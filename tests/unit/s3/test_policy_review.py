@@ -99,6 +99,13 @@ def test_same_mistake_is_error_in_bucket_policy_but_warning_in_user_policy(parts
     )
 
 
+@pytest.mark.parametrize("key", ["aws:RequestTag/team", "aws:TagKeys"])
+def test_global_key_that_no_action_has_is_accepted_with_warning(key):
+    policy = text("s3:PutObject", **when(key))
+    review.validate_policy(policy, bucket="b")
+    assert f"none of its actions has the key {key}" in review.warnings(policy, bucket="b")[0]
+
+
 def test_every_aws_action_is_accepted():
     for action in action_names.KNOWN:
         review.validate_policy(text(action.name, bucket=""))

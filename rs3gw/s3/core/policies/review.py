@@ -245,7 +245,9 @@ def _review_condition(
         yield Finding(message, never_matches=not holds)
     elif key.actions is not None and actions and key.actions.isdisjoint(a.name for a in actions):
         message = f"none of its actions has the key {shown}, {result}"
-        yield Finding(message, (), _BAD_COMBINATION if bucket else "", not holds)
+        # Amazon accepts a global key with any action.
+        is_refused = bool(bucket) and not key.name.startswith("aws:")
+        yield Finding(message, (), _BAD_COMBINATION if is_refused else "", not holds)
 
 
 def _is_refused_key(name: str, bucket: str) -> bool:
