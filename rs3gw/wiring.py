@@ -195,6 +195,7 @@ def _connect_notifications() -> None:
     notification_hooks.attach.connect(capture.attach_notifications)
     notification_hooks.receive.connect(capture.queue_attached)
     notification_hooks.rules_saved.connect(recovery.on_rules_saved)
+    notification_hooks.unscanned_rows.connect(recovery.unscanned_rows)
     notification_hooks.wake.connect(delivery.start_due_deliveries)
     measuring.notification_measures.connect(status.alert_measures)
 

@@ -18,3 +18,5 @@ receive: Slot[[ReplicationEvent], None] = Slot()
 rules_saved: Slot[[str, Stamp], None] = Slot()
 # Starts to send waiting notifications; returns whether there are any.
 wake: Slot[[], bool] = Slot()
+# Returns the first and last id of the log's rows that are still to be searched for notifications.
+unscanned_rows: Slot[[], tuple[int, int] | None] = Slot()

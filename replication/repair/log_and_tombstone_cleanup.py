@@ -5,9 +5,10 @@ come back. Attributes of deleted versions, deleted buckets, old register values 
 applied ranges are cleaned up too.
 
 An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
-paused rule needs it, every registered member has applied it, and it is older than the retention.
-Age alone is never enough. If a destination's backlog grows too large, `enforce_limits` drops it:
-a member is evicted, and a remote region gets a full copy when it returns.
+paused rule and no search for missed notifications needs it, every registered member has applied
+it, and it is older than the retention. Age alone is never enough. If a destination's backlog grows
+too large, `enforce_limits` drops it: a member is evicted, and a remote region gets a full copy when
+it returns.
 """
 
 import json
@@ -22,7 +23,7 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
-from replication.log import bucket_owners, bucket_state
+from replication.log import bucket_owners, bucket_state, notification_hooks
 from replication.log.core.applied_by_all import (
     BacklogLimits,
     CommonProgress,
@@ -330,7 +331,10 @@ def trim_log(*, before: datetime) -> int:
 def _delete_events(events: QuerySet[ReplicationEventRecord]) -> int:
     deleted = 0
     while True:
-        ids = list(events.values_list("pk", flat=True)[:EVENTS_PER_BATCH])
+        # Read for each batch, because a rule may arrive meanwhile.
+        unscanned = notification_hooks.unscanned_rows()
+        unneeded = events.exclude(pk__range=unscanned) if unscanned else events
+        ids = list(unneeded.values_list("pk", flat=True)[:EVENTS_PER_BATCH])
         if ids:
             commit.run(ReplicationEventRecord.objects.filter(pk__in=ids).delete)
         deleted += len(ids)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Any, NamedTuple, TypedDict
 
-from django.db.models import F, QuerySet
+from django.db.models import F, Max, QuerySet
 
 from replication.log.core.applied_sequences import AppliedRanges
 from rs3gw.common import clock, database, hlc
@@ -86,6 +86,12 @@ def head(target: str) -> list[Item]:
 def done_ranges(target: str) -> dict[str, Ranges]:
     streams = Stream.objects.filter(target=target, done__isnull=False)
     return {stream.name: stream.done for stream in streams if stream.done}
+
+
+def ranges_through_pending(target: str) -> dict[str, Ranges]:
+    """Return for each stream all numbers up to its last waiting notification."""
+    streams = pending_rows(target).order_by().values_list("stream").annotate(last=Max("number"))
+    return {name: {"frontier": last, "islands": []} for name, last in streams}
 
 
 def mark_done(target: str, items: list[Item]) -> None:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 
-from django.db.models import F, Max
+from django.db.models import F, Max, Min
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_state, entries, event_log
@@ -69,6 +69,12 @@ def schedule_scan(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
         rows.observe_clock(shard, 0)
     last_id = ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0
     LogScan.objects.create(bucket=bucket, target=target, since_hlc=stamp.hlc, last_id=last_id)
+
+
+def unscanned_rows() -> tuple[int, int] | None:
+    """Return the first and last id of the log's rows that scheduled scans still need."""
+    ids = LogScan.objects.aggregate(after=Min("after_id"), last=Max("last_id"))
+    return None if ids["last"] is None else (ids["after"] + 1, ids["last"])
 
 
 def run_scans() -> None:

@@ -117,7 +117,10 @@ def delete(name: str, *, author: str) -> None:
             f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
             "Remove their rules, or remove their accounts from the target."
         )
+    discarded = queue.ranges_through_pending(name)
     register_writes.delete_register(scope=SCOPE, name=name, author=author)
+    # A member that misses the delete must not pass its events to a later target of this name.
+    queue.merge_done(name, [discarded])
 
 
 def revoke_account(account: str, *, author: str) -> None:

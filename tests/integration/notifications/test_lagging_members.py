@@ -3,6 +3,7 @@
 import json
 import threading
 from dataclasses import replace
+from datetime import timedelta
 from itertools import count
 
 import pytest
@@ -18,6 +19,7 @@ from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.writes import bucket_writes
 from replication.log.writes.quorum_writes import pusher
 from replication.models import MemberFrontier, ReplicationEventRecord
+from replication.repair.log_and_tombstone_cleanup import trim_log
 from rs3gw.common import clock, hlc, identity
 from rs3gw.notifications import capture, delivery, queue, queue_sync, recovery, status, targets
 from rs3gw.notifications.core import holding
@@ -115,6 +117,16 @@ def test_writes_trimmed_from_log_are_counted_as_dropped(s3, hook, monkeypatch):
     assert status.all_target_statuses()[0].dropped == 2
 
 
+def test_log_is_not_trimmed_before_it_was_searched_for_missed_events(s3, hook):
+    saved, later = stamp_of_member(), clock.utcnow() + timedelta(hours=1)
+    put(s3, "a", "b")
+    receive_rules_from_member(saved, "s3:ObjectCreated:*")
+    trim_log(before=later)
+    assert delivered_keys(hook) == ["a", "b"]
+    trim_log(before=later)
+    assert not ReplicationEventRecord.objects.filter(key="a").exists()
+
+
 def test_replicated_write_event_passes_amazons_parser(s3, hook):
     put(s3, "k")
     subscribe(s3, rule())
@@ -176,6 +188,22 @@ def test_notification_waits_until_peer_has_replicated_the_write(s3, hook, add_me
     )
     assert delivered_keys(hook) == ["a", "b"]
     assert status.all_target_statuses()[0].sent_early == 0
+
+
+def test_events_of_deleted_target_do_not_reach_a_new_target_of_its_name(
+    s3, hook, add_member, monkeypatch
+):
+    monkeypatch.setattr(holding, "HOLD_SECONDS", 0.0)
+    subscribe(s3, rule())
+    put(s3, "old")
+    hook.member_head = queue.head("hook")
+    s3.put_bucket_notification_configuration(Bucket="photos", NotificationConfiguration={})
+    targets.delete("hook", author="")
+    targets.save("hook", {"endpoint": hook.url, "secret": hook.secret}, author="")
+    subscribe(s3, rule())
+    put(s3, "new")
+    add_member()
+    assert delivered_keys(hook) == ["new"]
 
 
 def test_lagging_peer_delays_notification_only_until_timeout(s3, hook, add_member, monkeypatch):
