@@ -86,6 +86,24 @@ def main_since_ms(mirror: Mirror) -> int:
     return max(mirror.since_ms, _cached_roles(mirror).since_ms)
 
 
+def counts_since_ms(mirror: Mirror, bucket: Bucket) -> int:
+    """Return from when on this region's changes of a bucket are meant for the other region too.
+
+    What was done to a copy while the mirror left it out must not reach the original.
+    """
+    own, since_ms = settings.RS3GW_REGION, mirror.covered_since_ms(bucket.name)
+    was_main = main_region(mirror) == own and main_since_ms(mirror) <= since_ms
+    is_made_here = bucket.region == own and str(bucket.incarnation) not in mirror.adopted
+    is_original = was_main or (is_made_here and mirror.writes == WRITES_BOTH)
+    return mirror.since_ms if is_original or mirror.origin == own else since_ms
+
+
+def last_end_hlc(region: str) -> int:
+    """Return when a mirror with a region last ended; 0 if none has."""
+    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
+    return max(revisions.filter(is_deleted=True).values_list("hlc", flat=True), default=0)
+
+
 def ever_with(region: str) -> Sequence[Mirror]:
     """Return all terms that mirrors with a region have had, also those of ended mirrors."""
     revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)

@@ -17,7 +17,7 @@ from replication.regions import mirror_terms
 from replication.regions.core import shares
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import Share
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 
@@ -93,10 +93,28 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
     scope, name = _register_of(event)
-    share = shares.share_needed_to_send(scope, name, event.payload.get("value"), to=region_name)
+    value = event.payload.get("value")
+    if scope == shares.PERSON_SCOPE and is_removed_between_mirrors(value):
+        return False
+    share = shares.share_needed_to_send(scope, name, value, to=region_name)
     # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
     return share in shared and (is_ours or _is_origin_for(region_name))
+
+
+def is_removed_between_mirrors(person: registers.Value) -> bool:
+    """Return whether a person was removed after a mirror ended, and before it was accepted again.
+
+    A standby's admin is advised to remove the origin's people then. They must stay at the origin.
+    """
+    if not person or person.get("login"):
+        return False
+    removed_ms = int(str(person.get("removed_ms", 0)))
+    return any(
+        0 < hlc.physical_ms(mirror_terms.last_end_hlc(one.region)) <= removed_ms < one.since_ms
+        for one in mirror_terms.active()
+        if one.origin == one.region
+    )
 
 
 def _is_origin_for(region_name: str) -> bool:

@@ -163,9 +163,25 @@ def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) 
     ended, begun = before.keys() - after.keys(), after.keys() - before.keys()
     # Adopt first, so that no setting is missing even for a moment.
     _adopt_shared_settings(region, ended, author)
+    # Read before the other region can send its outdated copies of them.
+    deleted = _deleted_since_earlier_mirror(region) if Share.USERS in begun else []
     yield
+    for row in deleted:
+        put_register(scope=row.scope, name=row.name, value=None, author=author)
     _withdraw_shared_settings(region, ended, author)
     _republish_settings(begun, author)
+
+
+def _deleted_since_earlier_mirror(region: str) -> list[Register]:
+    """Return the accounts, keys and the like that an origin has deleted, but a standby may have."""
+    mirror, end_hlc = mirror_terms.active_with(region), mirror_terms.last_end_hlc(region)
+    if mirror is None or mirror.origin == region or not end_hlc:
+        return []
+    scopes = [scope for scope, share in core.SCOPES.items() if share is Share.USERS]
+    # A key's deletion may not have been sent before the end. Other names may be in use again.
+    is_unsent = Q(hlc__gt=end_hlc) | Q(scope="access_key")
+    deleted = Register.objects.filter(is_unsent, scope__in=scopes, is_deleted=True)
+    return [row for row in deleted if registers.read_before(row.scope, row.name, end_hlc)]
 
 
 def _republish_settings(begun: Collection[Share], author: str) -> None:

@@ -14,6 +14,8 @@ from django.contrib.auth.models import User
 
 from replication.core.failure_causes import Cause
 from replication.log import registers
+from replication.models import AppliedActor, Register
+from replication.regions import pairing_keys
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.shared_settings import NAME_TAKEN
 from rs3gw.people import services
@@ -30,6 +32,9 @@ def admit_person(name: str, value: Any) -> registers.Value | Refusal:
     _validate(name, value)
     stored: Value = registers.read(SCOPE, name) or {}
     user = User.objects.filter(username=name).first()
+    is_returning = _is_returning(name, value, stored)
+    if is_returning:
+        stored = {**stored, "removed_origins": set(stored["removed_origins"]) - {value["origin"]}}
     if _is_taken(value, stored, user):
         return NAME_TAKEN
     rank, former = Rank(*value["rank"]), Rank(*stored.get("rank", ()))
@@ -37,7 +42,7 @@ def admit_person(name: str, value: Any) -> registers.Value | Refusal:
     # Its predecessors may be in the same batch, and not stored yet.
     known = {value["origin"], stored.get("origin"), *stored.get("removed_origins", ())}
     skipped = len(set(value["removed_origins"]) - known)
-    rank = rank._replace(generation=former.generation + is_other + skipped)
+    rank = rank._replace(generation=former.generation + is_other + is_returning + skipped)
     if user is not None and (is_other or rank >= former) and _removes_last_admin(user, value):
         why = f"{name} is the last admin of {settings.RS3GW_REGION}; create another one there"
         return Refusal("parked", Cause.NOT_SHARED, why)
@@ -50,6 +55,15 @@ def admit_person(name: str, value: Any) -> registers.Value | Refusal:
         "login": value["login"],
         "is_shared": True,
     }
+
+
+def _is_returning(name: str, value: Value, stored: Value) -> bool:
+    """Return whether a new mirror brings back a person who was removed here after the last one."""
+    if not value["login"] or stored.get("origin") != value["origin"]:
+        return False
+    row = Register.objects.get(scope=SCOPE, name=name)
+    is_from_here = not AppliedActor.objects.filter(actor=row.actor, is_remote=True).exists()
+    return is_from_here and pairing_keys.is_removed_between_mirrors(stored)
 
 
 def _is_taken(value: Value, stored: Value, user: User | None) -> bool:

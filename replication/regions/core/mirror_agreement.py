@@ -7,6 +7,7 @@ both reach the same result for a bucket and its copy.
 from collections.abc import Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from itertools import takewhile
 from typing import Any
 
 from replication.regions.core.drill_names import DRILL_PREFIX
@@ -84,6 +85,11 @@ class Mirror(Terms):
         # The accepting region's buckets from before their name was covered stay its own.
         earlier = [terms for terms in self.revisions or (self,) if terms.since_ms <= made_at_ms]
         return bool(earlier) and earlier[-1].covers(name)
+
+    def covered_since_ms(self, name: str) -> int:
+        """Return since when the terms have covered a bucket's name without a break."""
+        covering = list(takewhile(lambda terms: terms.covers(name), reversed(self.revisions)))
+        return covering[-1].since_ms if covering else self.since_ms
 
     def to_json(self) -> dict[str, object]:
         return {

@@ -25,7 +25,7 @@ from replication.regions.gate import (
     protection,
     shared_settings,
 )
-from replication.regions.gate.core.bucket_admission import Refused, Source
+from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.refusals import services as refusals
@@ -54,6 +54,8 @@ class Gate:
         # Settings that protect a mirror's bucket, and the changes that an admin has to approve.
         self._protective: dict[Dot, mirror_terms.Mirror] = {}
         self._held: dict[Dot, tuple[ReplicationEvent, str]] = {}
+        # Creations that continue a mirror's bucket without becoming one of its generations.
+        self._created: list[tuple[Bucket, ReplicationEvent]] = []
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
@@ -92,6 +94,8 @@ class Gate:
     def record_refusals(self) -> None:
         for event, description in self._held.values():
             held_changes.hold(event, region=self._region, description=description)
+        for continued, event in self._created:
+            held_changes.record_creation(continued, event, region=self._region)
         counts: Counter[tuple[str, str, str]] = Counter()
         examples = {}
         for dot, (event, refusal) in self._refused.items():
@@ -144,6 +148,9 @@ class Gate:
         is_of_mirror = mirror is not None and mirror_changes.has_bucket(mirror, decision)
         if protecting := mirror_changes.protecting_mirror(event, decision, self._region):
             self._protective[event.actor, event.seq] = protecting
+        is_continued = is_of_mirror and decision.way is AdmissionMode.OWN_BUCKET
+        if is_continued and decision.bucket and event.kind == EventKind.CREATE_BUCKET:
+            self._created.append((decision.bucket, event))
         if mirror and is_of_mirror and is_marked:
             event = mirror_changes.after_own_setting(event, decision.bucket, mirror)
             return self._accept_from_mirror(mirror_changes.addressed_to(event, decision))

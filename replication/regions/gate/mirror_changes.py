@@ -77,8 +77,10 @@ def after_own_setting(
     event: ReplicationEvent, bucket: Bucket | None, mirror: Mirror
 ) -> ReplicationEvent:
     """Return a setting of the origin with a time that wins over one set here before the mirror."""
-    since_hlc = hlc.pack(mirror.since_ms)
-    if bucket is None or mirror.origin != mirror.region or event.hlc >= since_hlc:
+    if bucket is None or mirror.origin != mirror.region:
+        return event
+    since_hlc = hlc.pack(mirror_terms.counts_since_ms(mirror, bucket))
+    if event.hlc >= since_hlc:
         return event
     stored = held_changes.setting_register(bucket, setting_of(event))
     if stored is None or not event.hlc <= stored.hlc < since_hlc:

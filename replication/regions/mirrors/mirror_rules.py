@@ -177,9 +177,10 @@ def _steps_for_buckets(
 
 def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
     """Return from when on a bucket's writes are sent; 0 for all."""
-    is_older = bucket.created_at < clock.from_ms(mirror.since_ms)
+    since_ms = mirror_terms.counts_since_ms(mirror, bucket)
+    is_older = bucket.created_at < clock.from_ms(since_ms)
     # Deletes in a copy from before the mirror, such as by lifecycle, must not reach the originals.
-    return hlc.pack(mirror.since_ms) if is_older and mirror.origin == mirror.region else 0
+    return hlc.pack(since_ms) if is_older and mirror.origin == mirror.region else 0
 
 
 def _is_surplus(mirror: Mirror, rule: Rule, buckets: Mapping[str, Bucket], rules: RulesTo) -> bool:

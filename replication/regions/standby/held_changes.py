@@ -129,9 +129,18 @@ def setting_register(bucket: Bucket, name: str) -> Register | None:
     return Register.objects.filter(scope__in=scopes, name=name).order_by("hlc", "actor").last()
 
 
-def created_hlc(bucket: Bucket) -> int:
-    """Return when a bucket, or the original of a copy, was last created."""
-    return max(one.create_hlc for one in bucket_state.undeleted_generations(bucket))
+def created_hlc(bucket: Bucket, deletion: Mapping[str, Any]) -> int:
+    """Return when the original of a copy with a held deletion was last created."""
+    generations = bucket_state.undeleted_generations(bucket)
+    return max(int(deletion.get("created_hlc", 0)), *(one.create_hlc for one in generations))
+
+
+def record_creation(bucket: Bucket, event: ReplicationEvent, *, region: str) -> None:
+    """End a held deletion, because a region that did not make the bucket has created it again."""
+    deletion = read(bucket, DELETION)
+    if deletion is not None and created_hlc(bucket, deletion) < event.hlc:
+        value = {**deletion, "created_hlc": event.hlc}
+        put_register(scope=SCOPE, name=_name(bucket, DELETION), value=value, author=region)
 
 
 def _matters(bucket: Bucket, value: Mapping[str, Any]) -> bool:
@@ -140,7 +149,7 @@ def _matters(bucket: Bucket, value: Mapping[str, Any]) -> bool:
     if not _is_of(bucket, value):
         return False
     if kind == DELETION:
-        return created_hlc(bucket) < changed_hlc
+        return created_hlc(bucket, value) < changed_hlc
     if value["state"] == APPROVED:
         return False
     if kind == LIFECYCLE:

@@ -45,8 +45,8 @@ class ExpiryLimit:
         self._deleted = 0
         self._source = _unapproved_rules(bucket)
         # The copy of a bucket that was created again still has the objects of the deleted one.
-        was_deleted = held_changes.read(bucket, DELETION) is not None
-        self._keeps_until_hlc = held_changes.created_hlc(bucket) if was_deleted else 0
+        deletion = held_changes.read(bucket, DELETION)
+        self._keeps_until_hlc = held_changes.created_hlc(bucket, deletion) if deletion else 0
         self.is_stopped = held_changes.is_original_deleted(bucket) or self._waits_for_admin()
 
     def admit(self, entry: Entry) -> bool:
@@ -104,6 +104,7 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
         if writer and (mirror_terms.active() or mirror_terms.ever_with(writer.region)):
             return _Rules(row, writer.region, is_for_copy=False)
         accepted = (one for one in mirror_terms.mirrors_of(bucket) if one.origin == one.region)
-        if not writer and any(row.hlc < hlc.pack(one.since_ms) for one in accepted):
+        starts_ms = (mirror_terms.counts_since_ms(one, bucket) for one in accepted)
+        if not writer and any(row.hlc < hlc.pack(since_ms) for since_ms in starts_ms):
             return _Rules(row, settings.RS3GW_REGION, is_for_copy=True)
     return None

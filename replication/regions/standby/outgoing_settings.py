@@ -41,7 +41,11 @@ def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
     if place is None or not mirror_terms.has_bucket(mirror, place.bucket):
         return False
-    if hlc.physical_ms(event.hlc) >= mirror.since_ms:
+    changed_ms = hlc.physical_ms(event.hlc)
+    if event.kind == EventKind.DELETE_BUCKET and _was_standby(mirror, changed_ms):
+        # An admin has removed a copy, which says nothing about its original.
+        return False
+    if changed_ms >= mirror_terms.counts_since_ms(mirror, place.bucket):
         return True
     # The log may reach back further than the mirror. The standby starts with the present state.
     scope, name = f"bucket:{event.bucket_incarnation}", str(event.payload.get("name", ""))
@@ -49,6 +53,15 @@ def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
         # What was set for a copy before the mirror was not meant for its original.
         return False
     return registers.hlc_of(scope, name) <= event.hlc
+
+
+def _was_standby(mirror: Mirror, at_ms: int) -> bool:
+    """Return whether this region had not yet taken the writes that it takes now."""
+    revisions = [terms for terms in mirror.revisions if terms.since_ms <= at_ms]
+    if (revisions[-1] if revisions else mirror).writes == WRITES_BOTH:
+        return False
+    is_main = mirror_terms.main_region(mirror) == settings.RS3GW_REGION
+    return not is_main or at_ms < mirror_terms.main_since_ms(mirror)
 
 
 def reset_earlier_settings(bucket: Bucket) -> None:
