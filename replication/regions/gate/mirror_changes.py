@@ -93,11 +93,14 @@ def protecting_mirror(event: ReplicationEvent, admitted: Admitted, region: str) 
     """Return the mirror because of which a change may not weaken a setting, if there is one.
 
     Its earlier terms count too: the other region can end it, and go on with an ordinary rule.
+    A standby also holds such changes if a third region passes them on.
     """
     setting = SETTINGS.get(setting_of(event))
     if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
         return None
-    return next((one for one in mirror_terms.ever_with(region) if has_bucket(one, admitted)), None)
+    accepted = (one for one in mirror_terms.active() if one.origin == one.region)
+    mirrors = (*mirror_terms.ever_with(region), *accepted)
+    return next((one for one in mirrors if has_bucket(one, admitted)), None)
 
 
 def weakening_by(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) -> str:

@@ -3,9 +3,17 @@
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
+    VERSIONING,
     mirror,
     pair,
     work,
+)
+from tests.property.regions.sites import key_of
+
+LOCK = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"
+    "<DefaultRetention><Mode>GOVERNANCE</Mode><Days>{days}</Days></DefaultRetention>"
+    "</Rule></ObjectLockConfiguration>"
 )
 
 
@@ -36,3 +44,20 @@ def test_mirror_sends_existing_bucket_settings_to_every_standby(regions, new_reg
     eu.api("POST", f"held-changes/{held['id']}/approve/")
     work(us, eu, ap)
     assert (history_days(eu), history_days(ap)) == (1, 30)
+
+
+def test_weaker_lock_waits_even_if_a_third_region_passes_it_on(regions, new_region):
+    us, eu = regions
+    ap = new_region(AP)
+    pair(us, ap)
+    pair(ap, eu)
+    assert us.put("photos") == us.put("photos", VERSIONING, {"versioning": ""}) == 200
+    assert us.put("photos", LOCK.format(days=30), {"object-lock": ""}) == 200
+    us.api("POST", "rules/", {"name": "third", "bucket": "photos", "region": AP})
+    mirror(us, eu)
+    work(us, ap)
+    ap.api("POST", "rules/", {"name": "on", "bucket": "photos", "region": EU, "forwards": True})
+
+    assert us.put("photos", LOCK.format(days=1), {"object-lock": ""}) == 200
+    work(us, ap, eu)
+    assert b"<Days>30<" in eu.s3(key_of("alice"), "GET", "/photos", {"object-lock": ""}).body
